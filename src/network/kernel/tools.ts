@@ -27,10 +27,6 @@ export const linkSchema = v.object({
   mtu: v.number(),
   address: text,
   addr_info: v.array(v.object({ family: text, local: text, prefixlen: number, scope: text, metric: number })),
-  /** Only with `-details`. The types in `info_data` depend on the kind of device. */
-  linkinfo: v.exactOptional(
-    v.object({ info_kind: text, info_data: v.exactOptional(v.record(v.string(), v.unknown())) }),
-  ),
 });
 export const routeSchema = v.object({
   dst: v.string(),

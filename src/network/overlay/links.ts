@@ -6,6 +6,9 @@ import { splitCidrs, familyOf, singleHostCidr, filterByFamily } from "#kube/kind
 import type { Runner } from "#network/kernel/tools.ts";
 import { ipv6MtuMin, overlay, overlayCommands, vxlanOverheadBytes } from "./compile-overlay.ts";
 import type { Overlay, OverlayState } from "./compile-overlay.ts";
+import { addressBytes } from "#network/kernel/addresses.ts";
+import { attribute, attributesOf, netlinkRequest } from "#network/kernel/netlink.ts";
+import { KernelSocket } from "#network/kernel/socket.ts";
 import { disableChecksumOffload, hasChecksumOffload } from "#network/kernel/offload.ts";
 import { setDeviceIPv6 } from "#network/kernel/sysctls.ts";
 import {
@@ -27,6 +30,12 @@ export interface ServiceAddresses {
 
 /** Identifies the routes of additional ServiceCIDRs, and gives precedence to the host's own route for the same CIDR. */
 const rangeMetric = 4043;
+
+/** RTM_GETLINK and the size of its struct ifinfomsg. The attributes are from linux/if_link.h. */
+const getLink = { type: 18, headerBytes: 16 };
+const linkAttributes = { name: 3, info: 18 };
+const infoAttributes = { kind: 1, data: 2 };
+const vxlanAttributes = { id: 1, local: 4, port: 15, local6: 17 };
 
 /** Returns the MTU of the device that has the node's address, or `mtuMax` if that is lower, minus the VXLAN overhead. */
 export async function podMtu(run: Runner, nodeIP: string, mtuMax = 65_535): Promise<number> {
@@ -105,13 +114,7 @@ export async function reconcileRangeRoutes(
 export async function reconcileVxlan(run: Runner, desired: Overlay, mtu: number): Promise<void> {
   const { device, vni, port } = overlay;
   const existing = (await listLinks(run)).find(({ ifname }) => ifname === device);
-  const isUpToDate =
-    existing !== undefined &&
-    existing.mac === desired.mac &&
-    existing.vxlan !== undefined &&
-    (existing.vxlan["local"] ?? existing.vxlan["local6"]) === desired.nodeIP &&
-    existing.vxlan["id"] === vni &&
-    existing.vxlan["port"] === port;
+  const isUpToDate = existing !== undefined && existing.mac === desired.mac && isVxlanFrom(desired.nodeIP);
   if (existing !== undefined && !isUpToDate) await run("ip", ["link", "del", "dev", device]);
   if (!isUpToDate) {
     const vxlan = ["type", "vxlan", "id", vni, "local", desired.nodeIP, "dstport", port, "nolearning"].map(
@@ -167,15 +170,34 @@ function routeToBridge(range: string, { blocks }: Overlay): string[] {
 }
 
 async function listLinks(run: Runner) {
-  const links = await list(run, "ip -details addr show", linkSchema);
+  const links = await list(run, "ip addr show", linkSchema);
   return links.map((link) => ({
     ifname: link.ifname,
     mac: link.address,
     addresses: link.addr_info
       .filter(({ family, scope }) => family === "inet" || scope === "global")
       .map(({ local, prefixlen }) => `${local}/${prefixlen}`),
-    vxlan: link.linkinfo?.info_kind === "vxlan" ? link.linkinfo.info_data : undefined,
   }));
+}
+
+/**
+ * Reports whether the existing tunnel device has the overlay's settings. It asks the kernel, because Ubuntu 24.04's
+ * `ip -details` crashes or prints invalid JSON for any VXLAN device on Linux 6.14 and later.
+ */
+function isVxlanFrom(nodeIP: string): boolean {
+  using socket = new KernelSocket("route");
+  const attributes = [attribute(linkAttributes.name, Buffer.from(`${overlay.device}\0`))];
+  const header = Buffer.alloc(getLink.headerBytes);
+  const [link] = netlinkRequest(socket, { type: getLink.type, header, attributes });
+  const info = attributesOf(link?.attributes.get(linkAttributes.info) ?? Buffer.alloc(0));
+  if (info.get(infoAttributes.kind)?.toString() !== "vxlan\0") return false;
+  const vxlan = attributesOf(info.get(infoAttributes.data)!);
+  const local = vxlan.get(vxlanAttributes.local) ?? vxlan.get(vxlanAttributes.local6);
+  return (
+    local?.equals(addressBytes(nodeIP)) === true &&
+    vxlan.get(vxlanAttributes.id)?.readUInt32LE() === overlay.vni &&
+    vxlan.get(vxlanAttributes.port)?.readUInt16BE() === overlay.port
+  );
 }
 
 async function readOverlayState(run: Runner, desired: Overlay): Promise<OverlayState> {
