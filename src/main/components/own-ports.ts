@@ -7,6 +7,7 @@ import { splitHostPort } from "#lib/base/host-port.ts";
 import { readApiServers } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { ingressKey as ingressServiceKey } from "#addons/ingress/names.ts";
+import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { portName } from "#kube/kinds/core/load-balancing.ts";
 import { defaultEtcdApiPort, defaultPorts } from "#cluster/state/defaults.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
@@ -65,9 +66,7 @@ export function ownPortsOf(
       const podPorts = kubelet
         .pods()
         .filter(({ status }) => status?.phase !== "Succeeded" && status?.phase !== "Failed")
-        .flatMap(({ spec }) => [...spec.containers, ...(spec.initContainers ?? [])])
-        .flatMap(({ ports = [] }) => ports)
-        .flatMap(({ hostPort, protocol = "TCP" }) => (hostPort ? { port: hostPort, protocol } : []));
+        .flatMap(hostPorts);
       return [...(ingress?.spec?.ports ?? []), ...podPorts].map(portName);
     },
   };

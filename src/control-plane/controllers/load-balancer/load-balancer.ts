@@ -3,6 +3,7 @@
  * key covers all Services. The Service status is the only record of an allocation.
  */
 import { errorMessage } from "#lib/base/errors.ts";
+import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import * as balancing from "#kube/kinds/core/load-balancing.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import type { IpRange } from "#kube/kinds/ip-ranges.ts";
@@ -196,9 +197,5 @@ function hostPortLookup(view: View): (node: string, request: Request) => string[
 
 function hostPortsOf({ spec, status }: Pod): string[] {
   if (status.phase === "Succeeded" || status.phase === "Failed") return [];
-  return (spec.containers ?? [])
-    .flatMap(({ ports = [] }) => ports)
-    .flatMap(({ hostPort, protocol = "TCP" }) =>
-      hostPort ? balancing.portName({ port: hostPort, protocol }) : [],
-    );
+  return hostPorts({ spec }).map(balancing.portName);
 }

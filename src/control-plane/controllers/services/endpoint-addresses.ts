@@ -1,11 +1,12 @@
 /** Selects the pods and ports that back a Service, for both the Endpoints and the EndpointSlice controller. */
+import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import type { ServicePort } from "#kube/kinds/types/core-v1.d.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { View } from "../controller.ts";
 import { keyOf } from "../controller.ts";
 import { pods, services } from "../kubernetes.ts";
 import type { Pod, Service } from "../kubernetes.ts";
-import { isPodFinished, sidecarsOf } from "../pod.ts";
+import { isPodFinished } from "../pod.ts";
 
 /**
  * The first change to a Service's pods is written immediately, and later changes are batched, because each write
@@ -51,13 +52,9 @@ export function targetPort(pod: Pod, port: ServicePort): number | undefined {
   const target = port.targetPort;
   if (typeof target === "number") return target;
   if (target === undefined || target === "") return port.port;
-  for (const container of [...pod.spec.containers, ...sidecarsOf(pod)]) {
-    for (const each of container.ports ?? []) {
-      if (each.name === target && (each.protocol ?? "TCP") === (port.protocol ?? "TCP"))
-        return each.containerPort;
-    }
-  }
-  return undefined;
+  return servingPorts(pod.spec).find(
+    ({ name, protocol = "TCP" }) => name === target && protocol === (port.protocol ?? "TCP"),
+  )?.containerPort;
 }
 
 /** Returns the pod's address of the given IP family. */

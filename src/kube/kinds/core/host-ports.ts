@@ -1,5 +1,5 @@
-/** Lists the host ports that a pod uses, and detects conflicts between host ports. */
-import type { PodSpec } from "#kube/kinds/types/core-v1.d.ts";
+/** Lists the ports that a pod uses, and detects conflicts between host ports. */
+import type { ContainerPort, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
 
 export interface HostPort {
   ip: string;
@@ -8,16 +8,15 @@ export interface HostPort {
 }
 
 export function hostPorts(pod: { spec: PodSpec }): HostPort[] {
-  const sidecars = (pod.spec.initContainers ?? []).filter((each) => each.restartPolicy === "Always");
-  return [...pod.spec.containers, ...sidecars].flatMap((container) =>
-    (container.ports ?? [])
-      .filter((each) => (each.hostPort ?? 0) > 0)
-      .map((each) => ({
-        ip: each.hostIP === undefined || each.hostIP === "" ? "0.0.0.0" : each.hostIP,
-        protocol: each.protocol ?? "TCP",
-        port: each.hostPort ?? 0,
-      })),
+  return servingPorts(pod.spec).flatMap(({ hostIP, protocol = "TCP", hostPort = 0 }) =>
+    hostPort > 0 ? { ip: hostIP || "0.0.0.0", protocol, port: hostPort } : [],
   );
+}
+
+/** Returns the ports of app containers and sidecars. Other init containers have exited before the pod serves. */
+export function servingPorts({ containers, initContainers = [] }: PodSpec): ContainerPort[] {
+  const sidecars = initContainers.filter((each) => each.restartPolicy === "Always");
+  return [...containers, ...sidecars].flatMap(({ ports }) => ports ?? []);
 }
 
 export function hostPortsConflict(a: HostPort, b: HostPort): boolean {

@@ -1,9 +1,10 @@
 /** Builds the CRI config of a pod's sandbox. */
+import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import { podDomain, podHostname } from "../plan/dns-config.ts";
 import type { DnsConfig } from "../plan/dns-config.ts";
 import { defaultCpuPeriodUs, podLimits } from "../plan/resources.ts";
 import { groupsOf, namespaceOptions, seLinuxOptions } from "../plan/security.ts";
-import { allContainers, isSidecar } from "../plan/containers.ts";
+import { allContainers } from "../plan/containers.ts";
 import { fileSource, isStatic, sourceAnnotation } from "../plan/static-pod.ts";
 import { normalizeSysctlName } from "../plan/sysctls.ts";
 import type { Pod } from "../types.ts";
@@ -100,16 +101,8 @@ function sandboxHostname(pod: Pod, clusterDomain: string): string {
 }
 
 function portMappings(pod: Pod): SandboxConfig["portMappings"] {
-  const sidecars = (pod.spec.initContainers ?? []).filter(isSidecar);
   if (pod.spec.hostNetwork) return [];
-  return [...sidecars, ...pod.spec.containers].flatMap((container) =>
-    (container.ports ?? [])
-      .filter((port) => (port.hostPort ?? 0) > 0)
-      .map((port) => ({
-        protocol: port.protocol ?? "TCP",
-        containerPort: port.containerPort,
-        hostPort: port.hostPort ?? 0,
-        hostIp: port.hostIP ?? "",
-      })),
+  return servingPorts(pod.spec).flatMap(({ protocol = "TCP", containerPort, hostPort = 0, hostIP = "" }) =>
+    hostPort > 0 ? { protocol, containerPort, hostPort, hostIp: hostIP } : [],
   );
 }
