@@ -54,6 +54,12 @@ test("only static pods start before the policies are known, and are isolated aft
   }, "the rules of the static pod");
 });
 
+test("a policy's port name also refers to the port of a sidecar", async (t) => {
+  const { protect, advance } = await start(t, true);
+  const [written] = await Promise.all([protect("selected", "10.42.0.2"), advance(100)]);
+  assert.match(written, /ports\/default\/\w+ \{ 10\.42\.0\.2 \. tcp \. 9090 \}/);
+});
+
 test("a sandbox's address overrides stale statuses, and its labels follow the API", () => {
   const sandboxes = new SandboxAddresses();
   const listed = (uid: string, app: string, ip: string, version: string) => ({
@@ -78,7 +84,14 @@ test("a sandbox's address overrides stale statuses, and its labels follow the AP
 function pod(uid: string, app: string, resourceVersion = "1"): Pod {
   return {
     metadata: { namespace: "default", name: uid, uid, resourceVersion, labels: { app } },
-    spec: { nodeName: "n1", containers: [] },
+    spec: {
+      nodeName: "n1",
+      containers: [],
+      initContainers: [
+        { name: "setup", ports: [{ name: "metrics", containerPort: 9091 }] },
+        { name: "proxy", restartPolicy: "Always", ports: [{ name: "metrics", containerPort: 9090 }] },
+      ],
+    },
   };
 }
 
@@ -96,8 +109,8 @@ async function start(t: TestContext, isReachable: boolean) {
     userAgent: "test",
   });
   await jsonClient(api)("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {
-    metadata: { namespace: "default", name: "deny" },
-    spec: { podSelector: { matchLabels: { app: "selected" } } },
+    metadata: { namespace: "default", name: "only-metrics" },
+    spec: { podSelector: { matchLabels: { app: "selected" } }, ingress: [{ ports: [{ port: "metrics" }] }] },
   });
   state.isReachable = isReachable;
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });

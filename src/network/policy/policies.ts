@@ -7,6 +7,7 @@ import { createInformer } from "#kube/client/informer.ts";
 import { objectKey } from "#kube/client/object-store.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
+import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import { type IpFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { attemptAll } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
@@ -189,7 +190,8 @@ function trimPod({ metadata, spec, status }: Pod): Pod {
     spec: {
       nodeName: spec?.nodeName,
       hostNetwork: spec?.hostNetwork,
-      containers: (spec?.containers ?? []).map((each) => ({ name: each.name, ports: each.ports })),
+      // A policy's port name may refer to any container, so one stands for all.
+      containers: [{ name: "", ports: spec && servingPorts(spec) }],
     },
     status: { phase: status?.phase, podIP: status?.podIP, podIPs: status?.podIPs },
   } as Pod;
