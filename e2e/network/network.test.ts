@@ -302,6 +302,8 @@ test("a NetworkPolicy allows only the listed peers and the node's probes", async
   assert.match(await requestFromPod("a1", ip("c1"), 8080), /^c1 /, "replies are not new connections");
   const lookUp = ["timeout", "5", "busybox", "nslookup", "web.default.svc.cluster.local", "10.43.0.10"];
   assert.match((await inPod("c1", lookUp)).stdout, /10\.43\.0\.100/);
+  assert.equal(await requestFromPod("a1", "10.43.0.10", 10_250), "host");
+  assert.equal(await requestFromPod("c1", "10.43.0.10", 10_250), "", "only DNS is exempt at the DNS address");
   await publish();
   await eventually(async () => assert.match(await requestFromPod("a2", ip("b1"), 8080), /^b1 /));
   await eventually(async () => assert.equal((await inPod("a1", ping)).code, 0));

@@ -116,8 +116,9 @@ function baseRuleset(node: PolicyNode): Ruleset {
     `${ip} saddr . ${ip} daddr @selves accept`,
     ...(node.family === "IPv6" ? [`${neighbourDiscovery} accept`, ...linkLocalDrops] : []),
   ];
+  // The host's other servers also listen at these addresses.
   const ownServiceRules = filterByFamily(node.family, node.ownServiceIPs).map(
-    (address) => `${ip} daddr ${address} accept`,
+    (address) => `${ip} daddr ${address} meta l4proto { tcp, udp } th dport 53 accept`,
   );
   // Egress and ingress are separate chains on one hook, so a packet must be accepted by both.
   const chain = (hook: string, priority: number, rules: string[]) => ({
