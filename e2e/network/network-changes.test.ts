@@ -63,17 +63,13 @@ describe("the network of running pods", { skip }, () => {
   test("host ports are restored after a firewall has flushed all rules", async () => {
     await hosts.mustRun("n2", ["nft", "flush ruleset"]);
     await hosts.mustRun("n2", ["iptables", "-P", "FORWARD", "DROP"]);
-    const wget = [
-      "timeout",
-      "2",
-      "busybox",
-      "wget",
-      "-Y",
-      "off",
-      "-qO-",
-      `http://${lab.node("n2").address}:8088/`,
-    ];
-    assert.match(await waitFor("the host port", () => hosts.mustRun("n1", wget)), /two/);
+    assert.match(await requestFromHost("n1", `${lab.node("n2").address}:8088`), /two/);
+  });
+
+  test("a node's first host port is restored if a flush removes it before the node has seen it", async () => {
+    const flush = `until grep -qs '"HostPort":8089' /var/lib/cni/results/*; do sleep 0.02; done; nft flush ruleset`;
+    await Promise.all([hosts.mustRun("n1", ["sh", "-ec", flush]), startPod("first", "n1", {}, 8089)]);
+    assert.match(await requestFromHost("n2", `${lab.node("n1").address}:8089`), /first/);
   });
 
   test("pods and the cluster DNS use the servers behind systemd-resolved, also after they change", async () => {
@@ -120,6 +116,11 @@ describe("the network of running pods", { skip }, () => {
   async function reaches(from: string, to: string): Promise<void> {
     const wget = `wget -qO- http://${await field(`pod/${to}`, ".status.podIP")}:8080/`;
     assert.match(await waitFor(`${from} reaches ${to}`, () => inPod(from, wget)), new RegExp(to));
+  }
+
+  function requestFromHost(host: string, address: string): Promise<string> {
+    const wget = `timeout 2 busybox wget -Y off -qO- http://${address}/`;
+    return waitFor(`a response from ${address}`, () => hosts.mustRun(host, wget.split(" ")));
   }
 
   function inPod(pod: string, command: string): Promise<string> {

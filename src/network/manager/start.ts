@@ -12,6 +12,7 @@ import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client } from "#kube/client/types.ts";
+import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { familiesIn, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
 import { AddedServiceCidrs } from "#network/proxy/added-service-cidrs.ts";
@@ -104,7 +105,7 @@ export interface NodeNetwork {
 export interface Network {
   /** Resolves when pods can start: the bridge, overlay, Service rules and CNI configuration are in place. */
   readonly ready: Promise<NodeNetwork>;
-  /** Resolves when the NetworkPolicies that select a new pod are enforced. */
+  /** Call it for each new sandbox. Resolves when the NetworkPolicies that select the pod are enforced. */
   protect: PolicyController["protect"];
   /** Opens these ports in addition to `servedPorts`. Each call replaces the ports of the previous call. */
   setExtraPorts(ports: readonly number[]): void;
@@ -228,6 +229,8 @@ class NetworkManager implements Network {
   }
 
   readonly protect: Network["protect"] = async (pod, sandbox) => {
+    // The portmap plugin has just written to a foreign table.
+    if (pod.spec !== undefined && hostPorts({ spec: pod.spec }).length > 0) this.#netfilter.invalidate();
     await Promise.all([this.#policies.protect(pod, sandbox), this.#storagePorts.protect()]);
   };
 
