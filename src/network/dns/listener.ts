@@ -14,6 +14,8 @@ export type MessageHandler = (
 ) => Buffer | undefined | Promise<Buffer | undefined>;
 
 const connectionsMax = 256;
+/** Bounds the responses that wait for one client to read them. */
+const unsentBytesMax = 1 << 20;
 /** A server may close idle connections (RFC 7766, section 6.2.3). */
 const idleTimeoutMs = 10_000;
 
@@ -89,7 +91,7 @@ function serveConnection(socket: Socket, handle: MessageHandler): void {
       const message = received.subarray(2, 2 + received.readUInt16BE(0));
       received = received.subarray(2 + message.length);
       void Promise.resolve(handle(message, "tcp", socket.remoteAddress ?? "")).then((response) => {
-        if (response === undefined) return void socket.destroy();
+        if (response === undefined || socket.writableLength > unsentBytesMax) return void socket.destroy();
         const length = Buffer.alloc(2);
         length.writeUInt16BE(response.length);
         if (socket.writable) socket.write(Buffer.concat([length, response]));
