@@ -8,7 +8,7 @@ import { connect as connectTls } from "node:tls";
 
 import { firstToSucceed } from "#lib/async/staggered.ts";
 import { splitHostPort } from "#lib/base/host-port.ts";
-import { questionBytes, readRawReply } from "./raw-reply.ts";
+import { isAnswer, questionBytes, readRawReply } from "./raw-reply.ts";
 import type { RawReply } from "./raw-reply.ts";
 
 interface Address {
@@ -18,6 +18,8 @@ interface Address {
 
 const resendAfterMs = 800;
 const refetchTimeoutMs = 2_000;
+/** The four section counts of a header. */
+const onlyOneQuestion = Buffer.of(0, 1, 0, 0, 0, 0, 0, 0);
 
 /**
  * `server` is IP, IP:PORT or IP#PORT. It may also be tcp://ADDRESS or tls://ADDRESS/SERVER_NAME. The response is
@@ -81,6 +83,9 @@ async function queryOverStream(socket: Socket, packet: Buffer, signal: AbortSign
 function parseMatchingReply(packet: Buffer, bytes: Buffer): RawReply | undefined {
   if (bytes.length < 12 || bytes.readUInt16BE(0) !== packet.readUInt16BE(0)) return undefined;
   if ((bytes.readUInt16BE(2) & (1 << 15)) === 0) return undefined;
+  // Servers may reject a query with a header alone. Clients need the question, and nothing caches such an error.
+  if (bytes.readUInt16BE(4) === 0 && !isAnswer(bytes.readUInt8(3) & 0xf))
+    return readRawReply(Buffer.concat([bytes.subarray(0, 4), onlyOneQuestion, questionBytes(packet)]));
   const reply = readRawReply(bytes);
   if (reply === undefined || bytes.readUInt16BE(4) !== 1) return undefined;
   const sentQuestion = questionBytes(packet).toString("latin1").toLowerCase();

@@ -53,7 +53,7 @@ function parse(bytes: Buffer): RawReply {
   }
   const rcode = flags & 15;
   const truncated = (flags & truncatedFlag) !== 0;
-  const isCacheable = !truncated && (rcode === 0 || rcode === 3) && Number.isFinite(ttlSeconds);
+  const isCacheable = !truncated && isAnswer(rcode) && Number.isFinite(ttlSeconds);
   return {
     bytes,
     ttlOffsets,
@@ -61,6 +61,11 @@ function parse(bytes: Buffer): RawReply {
     truncated,
     rcode,
   };
+}
+
+/** Returns true for NOERROR and NXDOMAIN. Any other code reports a failure of the server. */
+export function isAnswer(rcode: number): boolean {
+  return rcode === 0 || rcode === 3;
 }
 
 /** Adapts a response that is `ageSeconds` old to a client's query. */

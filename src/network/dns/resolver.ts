@@ -8,7 +8,7 @@ import { optBytesFor, withQueryName, rcodes, readQuery, writeRejection, writeRep
 import type { Query, Reply } from "./message.ts";
 import type { MessageHandler } from "./listener.ts";
 import type { DnsMeter } from "./meter.ts";
-import { truncate } from "./raw-reply.ts";
+import { isAnswer, truncate } from "./raw-reply.ts";
 import { preEncode } from "./record-bytes.ts";
 import { resolve, startOfAuthority } from "./zone.ts";
 import type { Router, ZoneOptions, ZoneResult, ZoneView } from "./zone.ts";
@@ -77,8 +77,7 @@ function answer(
   const result = route(query, options);
   if (result.kind === "forward")
     return options.forwarder.resolve(query, result.servers).then((forwarded) => {
-      const hasFailed =
-        forwarded === undefined || ![rcodes.NOERROR, rcodes.NXDOMAIN].includes(forwarded.readUInt8(3) & 0xf);
+      const hasFailed = forwarded === undefined || !isAnswer(forwarded.readUInt8(3) & 0xf);
       // Pods first try a Service's name with the host's search domains, and musl ends its search at a failure.
       if (hasFailed && query.question.name.toLowerCase().includes(`.${options.zone.clusterDomain}.`))
         return write({ ...failure, rcode: "NXDOMAIN" });
