@@ -2,11 +2,9 @@
  * Forwards queries for names outside the cluster. Responses are cached for their TTL, at most 30 seconds. Concurrent
  * identical queries share one request.
  */
-import { encode } from "dns-packet";
-
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import { exchange } from "./exchange.ts";
-import { optRecord } from "./message.ts";
+import { writeQuery } from "./message.ts";
 import type { Query } from "./message.ts";
 import type { DnsMeter } from "./meter.ts";
 import { rewrite } from "./raw-reply.ts";
@@ -22,6 +20,8 @@ export interface ForwarderOptions {
   upstreams: Upstreams;
   /** Returns the servers that override `upstreams` for a name, or an empty list. */
   serversFor?: (name: string, routed?: readonly string[]) => readonly string[];
+  /** Returns true if all servers of a list are queried simultaneously. */
+  isParallel?: () => boolean;
   /**
    * This server's own addresses. They are skipped, because a host that uses the cluster DNS lists it as a nameserver.
    */
@@ -50,8 +50,6 @@ export class Forwarder {
   readonly #pending = new Map<string, Map<string, Promise<RawReply | undefined>>>();
   readonly #pool: UpstreamPool;
   readonly #upstreams: () => Promise<readonly string[]>;
-  /** Incremented whenever the cache is cleared. It is part of every cache key. */
-  #generation = 0;
 
   constructor(options: ForwarderOptions) {
     this.#options = options;
@@ -68,19 +66,16 @@ export class Forwarder {
     this.#pool.close();
   }
 
-  /** Call this when the upstream servers change. Responses that are still in flight are not reused either. */
-  clearCache(): void {
-    this.#cache.clear();
-    this.#generation++;
-  }
-
   /**
    * Returns the encoded response for the client, or undefined if no upstream server responds. `routed` are the servers
    * that coredns-custom has selected.
    */
   async resolve(query: Query, routed?: readonly string[]): Promise<Buffer | undefined> {
     const { type, name } = query.question;
-    const key = `${this.#generation} ${routed?.join()} ${type} ${query.edns} ${query.dnssec} ${name.toLowerCase()}`;
+    const overrides = this.#options.serversFor?.(name, routed) ?? [];
+    const servers = overrides.length > 0 ? overrides : await this.#upstreams();
+    // Other servers may answer differently, such as those of a VPN.
+    const key = `${servers.join()} ${type} ${query.edns} ${query.dnssec} ${foldCase(query.questionBytes)}`;
     const nowMs = this.#options.clock.monotonicMs();
     const cached = this.#cache.get(key);
     const isHit = cached !== undefined && cached.untilMs > nowMs;
@@ -88,7 +83,6 @@ export class Forwarder {
     if (isHit)
       return rewrite(cached.reply, query.id, query.questionBytes, Math.floor((nowMs - cached.atMs) / 1000));
 
-    const overrides = this.#options.serversFor?.(name, routed) ?? [];
     const inFlight = this.#pending.getOrInsertComputed(overrides.join(), () => new Map());
     let pending = inFlight.get(key);
     if (pending === undefined) {
@@ -96,7 +90,7 @@ export class Forwarder {
         this.#options.meter?.rejected();
         return undefined;
       }
-      pending = this.#forward(query, overrides).finally(() => inFlight.delete(key));
+      pending = this.#forward(query, servers).finally(() => inFlight.delete(key));
       inFlight.set(key, pending);
     }
     const reply = await pending;
@@ -105,20 +99,10 @@ export class Forwarder {
     return rewrite(reply, query.id, query.questionBytes, 0);
   }
 
-  async #forward(query: Query, overrides: readonly string[]): Promise<RawReply | undefined> {
+  async #forward(query: Query, servers: readonly string[]): Promise<RawReply | undefined> {
     const { random, ownAddresses, meter } = this.#options;
-    const upstreams = (overrides.length > 0 ? overrides : await this.#upstreams()).filter(
-      (each) => !ownAddresses?.includes(each),
-    );
-    const id = random.integer(65_536);
-    const packet = encode({
-      id,
-      type: "query",
-      flags: 1 << 8,
-      questions: [query.question],
-      additionals: query.edns ? [optRecord(query.dnssec)] : [],
-    });
-    const reply = await this.#pool.query(upstreams, packet);
+    const upstreams = servers.filter((each) => !ownAddresses?.includes(each));
+    const reply = await this.#pool.query(upstreams, writeQuery(query, random.integer(65_536)));
     if (reply === undefined) meter?.allFailed();
     return reply;
   }
@@ -131,6 +115,11 @@ export class Forwarder {
     this.#cache.delete(key);
     this.#cache.set(key, { reply, atMs, untilMs: atMs + Math.min(reply.ttlSeconds, cacheSecondsMax) * 1000 });
   }
+}
+
+/** DNS ignores the case of ASCII letters only (RFC 4343). */
+function foldCase(bytes: Buffer): string {
+  return bytes.toString("latin1").replaceAll(/[A-Z]/g, (letter) => letter.toLowerCase());
 }
 
 /** Caches a read of the host's files for a second. Reading on demand costs an idle node nothing. */

@@ -116,6 +116,16 @@ export function writeReply(query: Query, reply: Reply, limitBytes: number): Buff
   return Buffer.from(scratch.subarray(0, end));
 }
 
+/** Encodes the query for an upstream server. The question is copied, because decoding alters some bytes of a name. */
+export function writeQuery(query: Query, id: number): Buffer {
+  const options = optBytesFor(query) ?? Buffer.alloc(0);
+  const packet = Buffer.concat([Buffer.alloc(headerBytes), query.questionBytes, options]);
+  [id, flag.desired, 1, 0, 0, Number(query.edns)].forEach((word, index) =>
+    packet.writeUInt16BE(word, 2 * index),
+  );
+  return packet;
+}
+
 /** Returns the OPT record of the reply, if the query has one. */
 export function optBytesFor({ edns, dnssec }: Query): Buffer | undefined {
   return edns ? (dnssec ? optWithDnssec : optWithoutDnssec) : undefined;

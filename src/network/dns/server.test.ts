@@ -147,6 +147,29 @@ test("an external name is forwarded once and then served from the cache", async 
   assert.equal(upstreamQueries, 1);
 });
 
+test("a name that is not ASCII shares no cache entry with another name", async () => {
+  // In Unicode, the lowercase form of the Kelvin sign is "k".
+  for (const name of ["\u212Aube.example", "kube.example"]) {
+    const reply = await queryOverUdp({ questions: [{ type: "A", name }] });
+    assert.deepEqual(
+      reply.answers!.map((answer) => answer.name),
+      [name],
+    );
+  }
+});
+
+test("a TCP client that does not read its responses is disconnected", async (t) => {
+  const [ownPort, queries, response] = [await freePort(), 1000, Buffer.alloc(60_000)];
+  const server = await listen(address, ownPort, () => response);
+  t.after(() => server.close());
+  // Each query is an empty message. The server queues all responses before this thread can read any.
+  const socket = connect({ host: address, port: ownPort }).end(Buffer.alloc(2 * queries));
+  let receivedBytes = 0;
+  socket.on("data", (chunk: Buffer) => (receivedBytes += chunk.length));
+  await new Promise((resolve) => socket.on("error", resolve).on("close", resolve));
+  assert.ok(receivedBytes < (queries * response.length) / 2, `received ${receivedBytes} bytes`);
+});
+
 test("a truncated upstream response is fetched over TCP", async () => {
   const reply = await queryOverTcp({ questions: [{ type: "A", name: "big.example" }] });
   assert.equal(reply.answers!.length, manyAddresses.length);
@@ -196,7 +219,7 @@ function queryOverUdp(packet: Packet): Promise<Reply> {
     socket.once("message", (bytes) => {
       clearTimeout(timer);
       socket.close();
-      resolve(read(bytes));
+      resolve(Promise.try(read, bytes));
     });
     socket.send(encode({ id: 7, type: "query", ...packet }), port, address);
   });

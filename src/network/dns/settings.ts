@@ -14,6 +14,8 @@ export interface DnsSettings {
   stubDomains: ReadonlyMap<string, readonly string[]>;
   /** Replaces the host's nameservers, unless it is empty. */
   upstreams: readonly string[];
+  /** Queries all servers of a list simultaneously, instead of in order. */
+  parallelUpstreams: boolean;
   hosts: Hosts;
   /** Maps a name to its CNAME target. Here and in `hosts`, a name may start with "*.". */
   aliases: ReadonlyMap<string, string>;
@@ -28,6 +30,7 @@ export interface Hosts {
 export const noSettings: DnsSettings = {
   stubDomains: new Map(),
   upstreams: [],
+  parallelUpstreams: false,
   hosts: { addressesOf: new Map(), namesOf: new Map() },
   aliases: new Map(),
   autopath: false,
@@ -43,18 +46,26 @@ export function readSettings(
   previous: DnsSettings,
   clusterDomain: string,
 ): { settings: DnsSettings; problems: string[] } {
-  const { stubDomains, upstreamNameservers, hosts = "", aliases, autopath = "false", ...unknown } = data;
+  const {
+    stubDomains,
+    upstreamNameservers,
+    parallelUpstreams,
+    hosts = "",
+    aliases,
+    autopath,
+    ...unknown
+  } = data;
   const problems = Object.keys(unknown).map(
     (key) =>
-      `${key}: unknown key; valid keys are stubDomains, upstreamNameservers, hosts, aliases and autopath`,
+      `${key}: unknown key; valid keys are stubDomains, upstreamNameservers, parallelUpstreams, hosts, aliases and autopath`,
   );
   const reporterFor =
     (key: string): ReportProblem =>
     (problem) =>
       void problems.push(`${key}: ${problem}`);
-  if (!["true", "false"].includes(autopath.trim()))
-    reporterFor("autopath")(`must be "true" or "false", not ${quoted(autopath)}`);
   const settings = {
+    autopath: readSwitch(autopath, reporterFor("autopath")),
+    parallelUpstreams: readSwitch(parallelUpstreams, reporterFor("parallelUpstreams")),
     stubDomains:
       readStubDomains(tryParseJson(stubDomains, {}), clusterDomain, reporterFor("stubDomains")) ??
       previous.stubDomains,
@@ -63,7 +74,6 @@ export function readSettings(
       previous.upstreams,
     hosts: readHosts(hosts, reporterFor("hosts")),
     aliases: readAliases(tryParseJson(aliases, {}), reporterFor("aliases")) ?? previous.aliases,
-    autopath: autopath.trim() === "true",
   };
   return { settings, problems };
 }
@@ -83,6 +93,12 @@ export function serversFor(
     if (servers !== undefined) return servers;
   }
   return routed ?? upstreams;
+}
+
+function readSwitch(text: string | undefined, report: ReportProblem): boolean {
+  const value = text?.trim() ?? "false";
+  if (value !== "true" && value !== "false") report(`must be "true" or "false", not ${quoted(text)}`);
+  return value === "true";
 }
 
 function readStubDomains(

@@ -30,6 +30,15 @@ test("changes to stub domains, upstreams and hosts apply immediately, despite ca
   await until(async () => (await answers()) === "ENOTFOUND,192.0.2.1", "the defaults");
 });
 
+test("a response is not reused after the host's nameservers have changed", async (t) => {
+  const { addressOf, host } = await start(t);
+  assert.equal(await addressOf("www.example"), "192.0.2.1");
+  host.upstreams = [await startNameServer(t, { "www.example": "192.0.2.3", "vpn.example": "192.0.2.4" })];
+  // The first server's NXDOMAIN has no SOA record, so it is not cached.
+  await until(async () => (await addressOf("vpn.example")) === "192.0.2.4", "the new server");
+  assert.equal(await addressOf("www.example"), "192.0.2.3");
+});
+
 test("with autopath, a pod's first query returns the result of its whole search path", async (t) => {
   const { configure, addressOf, metrics } = await start(t);
   assert.equal(await addressOf("www.example.shop.svc.cluster.local"), "ENOTFOUND");
@@ -77,6 +86,21 @@ test("coredns-custom applies only while the cluster's settings enable it", async
   await until(async () => (await addressOf("www.example")) === "192.0.2.1", "the upstream's answer");
 });
 
+test("with parallelUpstreams, a later server is queried although the first one answers", async (t) => {
+  const { configure, addressOf } = await start(t);
+  const asked: string[] = [];
+  const port = await freePort();
+  const second = await listen(loopback, port, (query) => void asked.push(decode(query).questions![0]!.name));
+  t.after(() => second.close());
+  const first = await startNameServer(t, { "www.example": "192.0.2.3" });
+  configure({
+    upstreamNameservers: JSON.stringify([first, `${loopback}:${port}`]),
+    parallelUpstreams: "true",
+  });
+  await until(async () => (await addressOf("www.example")) === "192.0.2.3", "the first server's answer");
+  await until(() => asked.includes("www.example"), "the query at the second server");
+});
+
 test("without upstream servers, the search for a cluster name continues", async (t) => {
   const { configure, addressOf } = await start(t);
   configure({ upstreamNameservers: JSON.stringify([`${loopback}:${await freePort()}`]) });
@@ -95,6 +119,7 @@ async function start(t: TestContext) {
     "printer.lan": "192.0.2.9",
     printer: "192.0.2.8",
   });
+  const host = { upstreams: [upstream] };
   const [port, metrics] = [await freePort(), new Metrics()];
   const server = await startDns({
     client: createClient({ transport: api.handler, userAgent: "test" }),
@@ -103,7 +128,7 @@ async function start(t: TestContext) {
     port,
     clusterDomain: "cluster.local",
     dnsServiceIP: "10.43.0.10",
-    upstreams: [upstream],
+    upstreams: async () => host.upstreams,
     hostSearches: () => Promise.resolve(["lan"]),
     avoids: () => false,
     clock: systemClock,
@@ -117,7 +142,7 @@ async function start(t: TestContext) {
     dns.resolve4(name).then(String, ({ code }: NodeJS.ErrnoException) => code);
   await until(async () => (await addressOf("web.blog.svc.cluster.local")) === "10.43.0.7", "the zone");
   const configure = (data: object, name = "kube-dns") => put("configmaps", "kube-system", name, { data });
-  return { dns, metrics, addressOf, configure };
+  return { dns, metrics, addressOf, configure, host };
 }
 
 /** Starts a fake nameserver and returns its HOST:PORT. */

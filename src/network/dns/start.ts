@@ -61,6 +61,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
   const forwarder = new Forwarder({
     upstreams,
     serversFor: (name, routed) => serversFor(name, settings, routed),
+    isParallel: () => settings.parallelUpstreams,
     ownAddresses,
     clock,
     random,
@@ -69,7 +70,6 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
   });
   const applySettings = (next: DnsSettings): void => {
     settings = next;
-    forwarder.clearCache();
     meter?.registerHostsGauges(next.hosts.addressesOf.size + next.hosts.namesOf.size, clock.nowMs());
     if (next.autopath) {
       const hostSearches = options.hostSearches && cacheForOneSecond(options.hostSearches, clock);

@@ -19,7 +19,7 @@ test("a silent server delays one lookup, and is preferred again after it recover
 
 test("the health checks end when a server is no longer used", async () => {
   const clock = new SimulatedClock();
-  await simulate({ first: () => never }, clock)();
+  await simulate({ first: () => never }, { clock })();
   await clock.runUntil(700_000, () => 0);
   const { timers } = clock;
   await clock.runUntil(800_000, () => 0);
@@ -32,6 +32,20 @@ test("a slow domain does not cost the first server its place", async () => {
   assert.equal(await lookUp("slow"), "first after 1500");
   assert.equal(await lookUp("lame"), "second after 2010");
   assert.equal(await lookUp(), "first after 50");
+});
+
+test("a server that knows only private names still answers them after it fails the health check", async () => {
+  const lookUp = simulate({ first: (name) => (name === "private" ? 1 : never), second: () => 10 });
+  assert.deepEqual(
+    [await lookUp(), await lookUp("private"), await lookUp()],
+    ["second after 1210", "first after 1", "second after 10"],
+  );
+});
+
+test("a slow first server is waited for, unless the servers are queried in parallel", async () => {
+  const servers = { first: () => 300, second: () => 10 };
+  assert.equal(await simulate(servers)(), "first after 300");
+  assert.equal(await simulate(servers, { isParallel: true })(), "second after 10");
 });
 
 test("a late response is accepted while later servers are tried", async () => {
@@ -48,9 +62,10 @@ test("a lookup fails before the client gives up, and the next one reaches the re
 /** Each server is a function from a name to the delay of its response. Lookups are ten seconds apart. */
 function simulate(
   servers: Record<string, (name: string) => number>,
-  clock = new SimulatedClock(),
+  { clock = new SimulatedClock(), isParallel = false } = {},
 ): (name?: string) => Promise<string> {
   const pool = new UpstreamPool({
+    isParallel: () => isParallel,
     clock,
     random: systemRandom,
     logger: { debug() {}, info() {}, warn() {}, error() {} },

@@ -1,20 +1,23 @@
 /**
- * Fails over between upstream servers. The servers are not raced, because often only the first knows private names.
+ * Fails over between upstream servers. By default they are not raced, because often only the first knows private names.
  *
  * A late response alone does not count against a server, because the queried domain may be the slow part. It starts a
- * health check instead. A server that fails the check is tried last, and is checked again until it passes.
+ * health check instead. A server that fails the check is not waited for, and is checked again until it passes. It still
+ * gets every query, because a server without internet access may fail the check and yet know the private names.
  */
 import { encode } from "dns-packet";
 
 import { stopwatch } from "#lib/base/metrics.ts";
 import type { Clock, Logger, Random, Timer } from "#lib/base/ports.ts";
-import { rcodes } from "./message.ts";
 import type { DnsMeter } from "./meter.ts";
+import { isAnswer } from "./raw-reply.ts";
 import type { RawReply } from "./raw-reply.ts";
 
 export interface UpstreamPoolOptions {
   /** Must settle when the signal aborts. */
   exchange: (server: string, packet: Buffer, signal: AbortSignal) => Promise<RawReply>;
+  /** Returns true if the servers are equivalent, so that all are queried simultaneously. */
+  isParallel?: () => boolean;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -45,16 +48,17 @@ export class UpstreamPool {
 
   /** Returns the first complete response, or else a truncated or error response, or undefined if there is none. */
   async query(servers: readonly string[], packet: Buffer): Promise<RawReply | undefined> {
-    const { clock } = this.#options;
+    const { clock, isParallel } = this.#options;
     const unhealthy = servers.filter((server) => this.#unhealthy.has(server));
     for (const server of unhealthy) this.#unhealthy.set(server, clock.monotonicMs());
     const finished = new AbortController();
     const timers: Timer[] = [clock.setTimer(queryTimeoutMs, () => finished.abort())];
     const attempts: Promise<RawReply | undefined>[] = [];
-    for (const server of [...servers.filter((each) => !unhealthy.includes(each)), ...unhealthy]) {
+    for (const server of servers) {
       if (finished.signal.aborted) break;
       const attempt = this.#attempt(server, packet, finished);
       attempts.push(attempt);
+      if (unhealthy.includes(server) || isParallel?.()) continue;
       const overdue = Promise.withResolvers<void>();
       const checkTimer = clock.setTimer(checkAfterMs, () => {
         void this.#check(server).then(() => this.#unhealthy.has(server) && overdue.resolve());
@@ -127,5 +131,5 @@ export class UpstreamPool {
 }
 
 function isComplete({ rcode, truncated }: RawReply): boolean {
-  return !truncated && (rcode === rcodes.NOERROR || rcode === rcodes.NXDOMAIN);
+  return !truncated && isAnswer(rcode);
 }
