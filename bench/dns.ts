@@ -15,14 +15,22 @@ for (const [name, upstreams] of Object.entries(scenarios)) {
   await using stack = new AsyncDisposableStack();
   const ours = await measure(await startTrivet(stack, await startUpstreams(stack, upstreams())));
   const theirs = await measure(await startCoreDns(stack, await startUpstreams(stack, upstreams())));
+  const parallel = await measure(
+    await startTrivet(stack, await startUpstreams(stack, upstreams()), {}, { parallelUpstreams: "true" }),
+  );
   rows.push([
     name,
     `${ours.resolved} / ${theirs.resolved}`,
     `${ours.meanMs.toFixed(1)} / ${theirs.meanMs.toFixed(1)}`,
     (ours.meanMs / theirs.meanMs).toFixed(2),
+    parallel.meanMs.toFixed(1),
   ]);
 }
-printTable("Trivet / CoreDNS", ["upstreams", `resolved of ${lookups}`, "mean, ms", "ratio"], rows);
+printTable(
+  "Trivet / CoreDNS",
+  ["upstreams", `resolved of ${lookups}`, "mean, ms", "ratio", "parallelUpstreams, ms"],
+  rows,
+);
 
 async function measure(server: string): Promise<{ resolved: number; meanMs: number }> {
   const startedMs = performance.now();

@@ -1,5 +1,6 @@
 /** Compares the outcomes of lookups through Trivet's DNS server and through CoreDNS. `npm run bench dns` has the times. */
 import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -14,7 +15,7 @@ import { readCustomConfig } from "#network/dns/custom/server-blocks.ts";
 import type { MessageHandler } from "#network/dns/listener.ts";
 import { findExecutable } from "#ops/service/preflight.ts";
 import { clients, cliTools } from "../../scripts/test-programs/clients.ts";
-import { must, run, skipUnlessRoot } from "../harness/harness.ts";
+import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { resolverFor, startCoreDns, startTrivet, startUpstreams } from "./dns/servers.ts";
 import { healthy, scenarios } from "./dns/upstreams.ts";
 
@@ -23,27 +24,14 @@ const skip =
   (!(clients.isInstalled && cliTools.isInstalled) && needs.condaForge) ||
   (!findExecutable("musl-gcc") && needs.debianPackages);
 
+const clientNames = ["glibc", "musl", "Go"];
+
 test("glibc, musl and Go resolve names despite imperfect upstreams", { skip, concurrency: 3 }, async (t) => {
-  using directory = mkdtempDisposableSync(join(tmpdir(), "trivet-dns-"));
-  const musl = join(directory.path, "lookup");
-  await must("musl-gcc", ["-static", "-o", musl, join(import.meta.dirname, "dns/lookup.c")]);
-  // kubectl is the Go client. It prints this response, which is the address that it has connected to.
-  await using mirror = createServer(({ socket }, response) => response.end(socket.localAddress));
-  await once(mirror.listen(0, "0.0.0.0"), "listening");
-  const url = `http://go.example:${(mirror.address() as AddressInfo).port}`;
-  const commands = {
-    glibc: ["getent", "ahosts", "glibc.example"],
-    musl: [musl, "musl.example"],
-    Go: ["env", "-i", "GODEBUG=netdns=go", cliTools.path("kubectl"), "--server", url, "get", "--raw", "/"],
-  };
+  await using resources = new AsyncDisposableStack();
+  const lookUp = await prepareClients(resources);
   const successfulClients = async (server: string): Promise<string[]> => {
-    const resolvConf = join(directory.path, server);
-    writeFileSync(resolvConf, `nameserver ${server}\nsearch .\noptions attempts:1\n`);
-    const launcher = ["--mount", "sh", "-ec", 'mount --bind "$0" /etc/resolv.conf; exec "$@"', resolvConf];
-    const outcomes = await Promise.all(
-      Object.values(commands).map((each) => run("unshare", [...launcher, ...each])),
-    );
-    return Object.keys(commands).filter((_, index) => outcomes[index]!.stdout.startsWith("127.9.0."));
+    const addresses = await lookUp(`nameserver ${server}\nsearch .`, (client) => `${client}.example`);
+    return clientNames.filter((_, index) => addresses[index]!.startsWith("127.9.0."));
   };
 
   const subtests = Object.entries(scenarios).map(([name, upstreams]) =>
@@ -53,13 +41,46 @@ test("glibc, musl and Go resolve names despite imperfect upstreams", { skip, con
       for (const start of [startTrivet, startCoreDns])
         servers.push(await start(stack, await startUpstreams(stack, upstreams())));
       const [trivet, coreDns] = await Promise.all(servers.map(successfulClients));
-      assert.deepEqual(trivet, Object.keys(commands));
+      assert.deepEqual(trivet, clientNames);
       // In the other scenarios CoreDNS may fail, often depending on its random choice of a server.
       if (name === "healthy" || name === "truncates") assert.deepEqual(coreDns, trivet);
       subtest.diagnostic(`clients that succeed with CoreDNS: ${coreDns!.join(", ") || "none"}`);
     }),
   );
   await Promise.all(subtests);
+});
+
+test("glibc, musl and Go follow aliases and wildcards with a pod's search path", { skip }, async () => {
+  await using stack = new AsyncDisposableStack();
+  const lookUp = await prepareClients(stack);
+  const server = await startTrivet(stack, await startUpstreams(stack, [healthy]), undefined, {
+    hosts: "127.9.0.50 *.apps.example *.local\n127.9.0.51 admin.apps.example",
+    aliases: JSON.stringify({
+      "login.apps.example": "web.shop.svc.cluster.local",
+      "*.shop.example": "login.apps.example",
+      "*.cdn.example": "origin.cdn.example",
+      "loop.example": "a.loop.example",
+      "*.loop.example": "loop.example",
+    }),
+  });
+  const resolvConf = `nameserver ${server}\nsearch shop.svc.cluster.local svc.cluster.local cluster.local\noptions ndots:5`;
+  const [service, upstream, none] = ["127.9.0.100", "127.9.0.1", ""];
+  const expected = {
+    web: service,
+    "login.apps.example": service,
+    "eu.cart.shop.example": service,
+    "a.b.APPS.example": "127.9.0.50",
+    "admin.apps.example": "127.9.0.51",
+    "apps.example": upstream,
+    "images.cdn.example": upstream,
+    "loop.example": none,
+  };
+  await waitFor(
+    "the settings",
+    async () => String(await resolverFor(server).resolve4("a.local")) === "127.9.0.50",
+  );
+  for (const [name, address] of Object.entries(expected))
+    assert.deepEqual(await lookUp(resolvConf, () => name), [address, address, address], name);
 });
 
 test("coredns-custom gives the same answers as in CoreDNS", { skip }, async () => {
@@ -135,6 +156,30 @@ test("coredns-custom gives the same answers as in CoreDNS", { skip }, async () =
   assert.ok(answers.includes('wiki.corp.example TXT [["corporate pages.example"]]'));
   assert.deepEqual(answers, await answersOf(await startCoreDns(stack, [main], custom)));
 });
+
+/** Returns a function that resolves to each client's first address for a name, or an empty string if it has none. */
+async function prepareClients(stack: AsyncDisposableStack) {
+  const { path: directory } = stack.use(mkdtempDisposableSync(join(tmpdir(), "trivet-dns-")));
+  const musl = join(directory, "lookup");
+  await must("musl-gcc", ["-static", "-o", musl, join(import.meta.dirname, "dns/lookup.c")]);
+  // kubectl is the Go client. It prints this response, which is the address that it has connected to.
+  const mirror = stack.use(createServer(({ socket }, response) => response.end(socket.localAddress)));
+  await once(mirror.listen(0, "0.0.0.0"), "listening");
+  const { port } = mirror.address() as AddressInfo;
+  const kubectl = ["env", "-i", "GODEBUG=netdns=go", cliTools.path("kubectl"), "get", "--raw", "/"];
+  return async (resolvConf: string, nameFor: (client: string) => string): Promise<string[]> => {
+    const path = join(directory, randomUUID());
+    writeFileSync(path, `${resolvConf}\noptions attempts:1\n`);
+    const launcher = ["--mount", "sh", "-ec", 'mount --bind "$0" /etc/resolv.conf; exec "$@"', path];
+    const commands = [
+      ["getent", "ahosts", nameFor("glibc")],
+      [musl, nameFor("musl")],
+      [...kubectl, "--server", `http://${nameFor("go")}:${port}`],
+    ];
+    const outcomes = await Promise.all(commands.map((each) => run("unshare", [...launcher, ...each])));
+    return outcomes.map(({ stdout }) => stdout.split(/\s/)[0]!);
+  };
+}
 
 /** The TXT record shows which server has received which name. */
 function echoName(server: string): MessageHandler {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 
 import { createClient } from "#kube/client/client.ts";
 import { createFakeApi } from "#kube/client/fake-api.test-support.ts";
-import { customDnsKey, customDnsName, settingsName } from "#kube/contracts/settings.ts";
+import { customDnsKey, customDnsName, dnsSettingsName, settingsName } from "#kube/contracts/settings.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { listen } from "#network/dns/listener.ts";
 import type { MessageHandler } from "#network/dns/listener.ts";
@@ -25,9 +25,23 @@ type Start = (
 const readiness = { "ready.server": "ready.test {\n hosts {\n 127.8.0.1 ready.test\n }\n}" };
 let addressCount = 0;
 
-export const startTrivet: Start = async (stack, upstreams, custom) => {
+/** `settings` is the data of kube-dns. The Service `web` in the namespace `shop` has the address 127.9.0.100. */
+export async function startTrivet(
+  stack: AsyncDisposableStack,
+  upstreams: string[],
+  custom?: Record<string, string>,
+  settings: Record<string, string> = {},
+): Promise<string> {
   const [api, address] = [createFakeApi(), nextAddress()];
-  const maps = { [settingsName]: { [customDnsKey]: "on" }, [customDnsName]: { ...custom, ...readiness } };
+  api.put("/api/v1/services", "shop/web", {
+    metadata: { namespace: "shop", name: "web" },
+    spec: { clusterIP: "127.9.0.100" },
+  });
+  const maps = {
+    [settingsName]: { [customDnsKey]: "on" },
+    [dnsSettingsName]: settings,
+    [customDnsName]: { ...custom, ...readiness },
+  };
   for (const [name, data] of Object.entries(maps))
     api.put("/api/v1/configmaps", `kube-system/${name}`, {
       metadata: { namespace: "kube-system", name },
@@ -46,7 +60,7 @@ export const startTrivet: Start = async (stack, upstreams, custom) => {
   });
   stack.defer(() => server.close());
   return whenReady(address);
-};
+}
 
 /** The cache, the forwarding options and the imports are those of k3s. */
 export const startCoreDns: Start = (stack, upstreams, custom) => {

@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { decode, encode } from "dns-packet";
 
 import type { MessageHandler } from "#network/dns/listener.ts";
-import { rcodes } from "#network/dns/message.ts";
+import { rcodes, writeRejection } from "#network/dns/message.ts";
 
 export const healthy: MessageHandler = (query) => reply(query, 1);
 const silent: MessageHandler = () => new Promise(() => {});
@@ -18,6 +18,10 @@ export const scenarios: Record<string, () => (MessageHandler | undefined)[]> = {
   "first two are silent": () => [silent, silent, healthy],
   "first has a closed port": () => [undefined, healthy],
   "first refuses": () => [refusing, healthy],
+  "first refuses with only a header": () => [
+    (query) => writeRejection(decode(query).id!, "REFUSED"),
+    healthy,
+  ],
   "first fails": () => [failing, healthy],
   "first takes 0.3 s": () => [slow(300), healthy],
   "first takes 1.5 s": () => [slow(1500), healthy],
