@@ -31,3 +31,14 @@ test("reissues both certificates before they expire", async () => {
   nowMs += 3300 * dayMs;
   assert.notEqual(await proxy.authority(published), published);
 });
+
+test("a failure to issue the client certificate is not cached", async () => {
+  let isFailing = false;
+  const nowMs = () => (isFailing ? assert.fail("transient failure") : Date.now());
+  const proxy = createFrontProxy(await createAuthority("one", 3650), nowMs);
+  const first = proxy.identity();
+  isFailing = true;
+  await assert.rejects(first, /transient failure/);
+  isFailing = false;
+  assert.match((await proxy.identity()).certificate, /BEGIN CERTIFICATE/);
+});

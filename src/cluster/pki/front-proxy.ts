@@ -39,6 +39,8 @@ export function createFrontProxy(cluster: KeyAndCertificate, nowMs: () => number
         leaf = authority().then((issuer) =>
           issueCertificate(issuer, { ...request, validDays: leafDays }, nowMs()),
         );
+        // The caller gets the failure, and the next call tries again.
+        leaf.catch(() => (leaf = undefined));
       }
       return leaf;
     },
