@@ -80,30 +80,29 @@ export function writeAuthorities(dataDir: string, authorities: Authorities): voi
   writeFileAtomicSync(pkiPath(dataDir, "service-account.key"), authorities.serviceAccountKey);
 }
 
-/** Throws FatalError when a file is missing. */
+/** Throws FatalError when a file is missing or corrupt. */
 export function readAuthorities(dataDir: string): Authorities {
-  const serviceAccountKeyPath = pkiPath(dataDir, "service-account.key");
-  const authorities = {
+  requireValidFiles(dataDir, ["ca.crt", "ca.key", "peer-ca.crt", "peer-ca.key", "service-account.key"]);
+  return {
     cluster: readKeyPair(dataDir, "ca"),
     peer: readKeyPair(dataDir, "peer-ca"),
-    serviceAccountKey: mustRead(serviceAccountKeyPath),
+    serviceAccountKey: mustRead(pkiPath(dataDir, "service-account.key")),
   };
-  for (const [file, { certificate, key }] of [
-    ["ca", authorities.cluster],
-    ["peer-ca", authorities.peer],
-  ] as const) {
-    mustParse(pkiPath(dataDir, `${file}.crt`), () => new X509Certificate(certificate));
-    mustParse(pkiPath(dataDir, `${file}.key`), () => createPrivateKey(key));
-  }
-  mustParse(serviceAccountKeyPath, () => createPrivateKey(authorities.serviceAccountKey));
-  return authorities;
 }
 
-function mustParse(path: string, parse: () => unknown): void {
+function requireValidFiles(dataDir: string, files: readonly string[]): void {
+  for (const path of files.map((file) => pkiPath(dataDir, file)))
+    if (!isValidPem(path, mustRead(path)))
+      throw new FatalError("badDataDir", `${path} is corrupt; ${recoveryAdvice}`);
+}
+
+function isValidPem(path: string, text: string): boolean {
   try {
-    parse();
-  } catch (cause) {
-    throw new FatalError("badDataDir", `${path} is corrupt; ${recoveryAdvice}`, { cause });
+    if (path.endsWith(".key")) createPrivateKey(text);
+    else new X509Certificate(text);
+    return true;
+  } catch {
+    return false;
   }
 }
 
@@ -167,7 +166,10 @@ export async function ensureNodePki(
   };
 }
 
-/** Reads PATH.key and PATH.crt. Issues a new pair if they are missing, mismatched, due for renewal or lack a host. */
+/**
+ * Reads PATH.key and PATH.crt. Issues a new pair if they are missing, corrupt, mismatched, due for renewal or lack a
+ * host.
+ */
 export async function ensureLeaf(
   path: string,
   authority: KeyAndCertificate,
@@ -175,12 +177,12 @@ export async function ensureLeaf(
   nowMs: number,
   force = false,
 ): Promise<KeyAndCertificate> {
-  const certificate = readIfExists(`${path}.crt`);
-  const key = readIfExists(`${path}.key`);
+  const certificate = readIfExists(`${path}.crt`) ?? "";
+  const key = readIfExists(`${path}.key`) ?? "";
   if (
     !force &&
-    certificate !== undefined &&
-    key !== undefined &&
+    isValidPem(`${path}.crt`, certificate) &&
+    isValidPem(`${path}.key`, key) &&
     certificateCovers(certificate, authority.certificate, request.hosts) &&
     !needsRenewal(certificate, authority.certificate, nowMs) &&
     keyMatchesCertificate({ key, certificate })
@@ -241,8 +243,8 @@ export function readAuthorityCertificate(dataDir: string, leaf: "agent" | "api-s
 /** Throws FatalError "badDataDir" if a file that the node cannot recreate is missing or corrupt. */
 export function checkPki(dataDir: string, role: NodeIdentity["role"]): void {
   if (role === "control-plane") readAuthorities(dataDir);
-  else if (role === "worker") readWorkerPki(dataDir);
-  else readWitnessPki(dataDir);
+  else if (role === "worker") requireValidFiles(dataDir, ["ca.crt", "agent.crt", "agent.key"]);
+  else requireValidFiles(dataDir, ["peer-ca.crt", "peer.crt", "peer.key"]);
 }
 
 function pkiPath(dataDir: string, file: string): string {
