@@ -182,6 +182,6 @@ test("parses --peers", () => {
     n2: "10.0.0.2:19001",
     n3: "10.0.0.3:99",
   });
-  for (const text of ["", "n2", "n2=", "n2=host", "n2=10.0.0.2,"])
+  for (const text of ["", "n2", "n2=", "n2=host", "n2=10.0.0.2,", "n2=10.0.0.2:0", "n2=10.0.0.2:190001"])
     assert.throws(() => parsePeerAddresses(text, 1), /--peers takes/);
 });

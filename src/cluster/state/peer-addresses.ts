@@ -22,7 +22,7 @@ export function parsePeerAddresses(text: string, defaultPort: number): PeerAddre
     const [, name, address = ""] = /^([a-z0-9][-a-z0-9.]*)=(.+)$/.exec(part) ?? [];
     const bare = stripBrackets(address);
     const { host, port } = isIP(bare) === 0 ? splitHostPort(address) : { host: bare, port: defaultPort };
-    if (name === undefined || isIP(host) === 0)
+    if (name === undefined || isIP(host) === 0 || port < 1 || port > 65_535)
       throw new Error(`--peers takes NAME=ADDRESS,NAME=ADDRESS, not "${part}"`);
     parsed[name] = joinHostPort(canonicalAddress(host), port);
   }
