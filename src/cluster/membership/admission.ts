@@ -3,10 +3,10 @@
  * control-plane node, for both single-use and pre-shared join tokens.
  */
 import { isIP } from "node:net";
-import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
+import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import type { JoinGrant } from "#datastore/replica/types.ts";
 import type { AddressDirectory } from "./address-claims.ts";
 import { claimAddress, releaseAddress } from "./address-claims.ts";
@@ -21,7 +21,6 @@ import type { HostDirectory } from "#cluster/state/reserved-hosts.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { signWitnessCertificate } from "#cluster/pki/witness-certificates.ts";
-import { nodeRoleSchema } from "#cluster/state/token.ts";
 import type { JoinResponse, JoinRequest } from "./join-messages.ts";
 
 export interface Member {
@@ -149,37 +148,13 @@ async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Pro
 }
 
 export function checkJoinRequest(options: AdmissionOptions, request: JoinRequest): void {
-  if (typeof request.name !== "string" || !/^[a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?$/.test(request.name))
+  if (dnsSubdomainErrors(request.name).length > 0)
     throw new StatusError(
       "BadRequest",
-      `"${request.name}" is not a valid node name: only lower-case letters, digits, "-" and "." are allowed (choose one with --name)`,
+      `"${request.name}" is not a valid node name: use lower-case letters, digits, "-" and ".", and begin and end each part with a letter or digit (choose one with --name)`,
     );
-  for (const field of ["tokenId", "secret", "address", "version"] as const)
-    if (typeof request[field] !== "string" || request[field] === "")
-      throw new StatusError("BadRequest", `the join request has no ${field}`);
   if (isIP(request.address) === 0)
     throw new StatusError("BadRequest", `${JSON.stringify(request.address)} is not a valid IP address`);
   requirePrimaryFamily(request.address, options.settings);
-  for (const field of ["peerPort", "apiPort"] as const)
-    if (!Number.isInteger(request[field]) || request[field] < 1 || request[field] > 65_535)
-      throw new StatusError(
-        "BadRequest",
-        `the join request's ${field} is not a port: ${String(request[field])}`,
-      );
-  for (const field of ["failureDomain", "certificateRequest", "claim"] as const)
-    if (typeof (request[field] ?? "") !== "string")
-      throw new StatusError("BadRequest", `the join request's ${field} is not a string`);
-  if (!Array.isArray(request.machineAddresses ?? []))
-    throw new StatusError("BadRequest", "the join request's machineAddresses is not a list");
   checkTaints(request.taints ?? []);
-  if (request.version !== options.version)
-    throw new StatusError(
-      "BadRequest",
-      `this node runs Trivet ${request.version} and the cluster runs ${options.version}: install the same version and join again`,
-    );
-}
-
-export function checkRole(role: NodeRole): void {
-  if (!v.is(nodeRoleSchema, role))
-    throw new StatusError("BadRequest", `a node cannot join as ${String(role)}`);
 }

@@ -3,6 +3,7 @@
  * writes stall. This file has the safety check, the measurement and the simulated outage. The CLI coordinates the
  * drill, so this code acts only on the local node.
  */
+import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
@@ -31,6 +32,11 @@ export interface DrillWrites {
   /** The longest time between two acknowledged writes, or between the last one and the end of the measurement. */
   longestGapMs: number;
 }
+
+export const drillRequestSchema = v.object({
+  durationMs: v.exactOptional(v.number()),
+  graceful: v.exactOptional(v.boolean()),
+});
 
 export const drillPrefix = "/trivet/drill/";
 const maxLagEntries = 1000;
@@ -87,7 +93,7 @@ export async function handleDrillRequest(
   name: string,
   backend: Backend,
   drill: DrillOperations,
-  body: { durationMs?: number; graceful?: boolean; id?: string },
+  body: v.InferOutput<typeof drillRequestSchema>,
 ): Promise<unknown> {
   const durationMs = body.durationMs ?? 0;
   if (name === "writes") {

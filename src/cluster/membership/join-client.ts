@@ -6,13 +6,13 @@ import { networkInterfaces } from "node:os";
 import type { PeerCertificate } from "node:tls";
 import { connect as tlsConnect } from "node:tls";
 import * as v from "valibot";
-import type { StatusReason } from "#lib/base/errors.ts";
 import { errorCode, errorMessage, StatusError } from "#lib/base/errors.ts";
 import { splitHostPort } from "#lib/base/host-port.ts";
 import { openRequest, RequestTimeoutError, send } from "#lib/http/request.ts";
 import { isObject } from "#lib/base/json.ts";
 import { fingerprint } from "#cluster/pki/certificates.ts";
 import { clockAdvice } from "#cluster/state/clock-problems.ts";
+import { failureSchema } from "#cluster/state/management-route.ts";
 import { apiServerName } from "#cluster/pki/pki.ts";
 import type { JoinToken } from "#cluster/state/token.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
@@ -101,10 +101,7 @@ export async function postToCluster(
   if (!isObject(value))
     throw unreachableError(endpoint, `the response is not JSON (HTTP status ${code})`, undefined);
   if (code === 200) return value;
-  const { reason = "", message = `HTTP status ${code}` } = value as {
-    reason?: StatusReason;
-    message?: string;
-  };
+  const { reason = "", message = `HTTP status ${code}` } = v.is(failureSchema, value) ? value : {};
   throw new StatusError(reason, message, { code });
 }
 

@@ -6,29 +6,32 @@
 import * as v from "valibot";
 import { authoritiesSchema } from "#cluster/pki/pki.ts";
 import { clusterSettingsSchema, joinGrantSchema } from "#cluster/state/identity.ts";
-import type { NodeTaint } from "#cluster/state/node-taints.ts";
-import type { NodeRole } from "#cluster/state/token.ts";
+import { nodeTaintSchema } from "#cluster/state/node-taints.ts";
+import { nodeRoleSchema } from "#cluster/state/token.ts";
 
-export interface JoinRequest {
-  tokenId: string;
-  secret: string;
-  name: string;
-  role: NodeRole;
+const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
+
+export const joinRequestSchema = v.object({
+  tokenId: v.string(),
+  secret: v.string(),
+  name: v.string(),
+  role: nodeRoleSchema,
   /** IP address of the joining machine. */
-  address: string;
+  address: v.string(),
   /** All addresses of the joining host, which would be unable to reach a node that has one of them. */
-  machineAddresses?: string[];
-  peerPort: number;
-  apiPort: number;
-  failureDomain: string;
-  version: string;
+  machineAddresses: v.exactOptional(v.array(v.string())),
+  peerPort: port,
+  apiPort: port,
+  failureDomain: v.string(),
+  version: v.string(),
   /** A PKCS#10 request for a worker's kubelet certificate or a witness's peer certificate. */
-  certificateRequest?: string;
+  certificateRequest: v.exactOptional(v.string()),
   /** The taints that the node will register with. */
-  taints?: NodeTaint[];
+  taints: v.exactOptional(v.array(nodeTaintSchema)),
   /** A random value that identifies the host across retries. Only sent with a pre-shared token. */
-  claim?: string;
-}
+  claim: v.exactOptional(v.string()),
+});
+export type JoinRequest = v.InferOutput<typeof joinRequestSchema>;
 
 export const joinResponseSchema = v.object({
   /** The current time on the admitting node. */

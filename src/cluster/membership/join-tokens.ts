@@ -2,12 +2,12 @@
 import * as v from "valibot";
 import { StatusError } from "#lib/base/errors.ts";
 import type { AdmissionOptions } from "./admission.ts";
-import { admitNode, checkRole } from "./admission.ts";
+import { admitNode } from "./admission.ts";
 import { fingerprint } from "#cluster/pki/certificates.ts";
 import { requireAvailableNode } from "./former-member.ts";
 import { claimName, nameTakenError, releaseName } from "./name-claims.ts";
 import { encode, readStored } from "#cluster/state/stored-json.ts";
-import type { NodeRole, TokenRecord } from "#cluster/state/token.ts";
+import type { TokenRecord } from "#cluster/state/token.ts";
 import {
   checkToken,
   createToken,
@@ -21,6 +21,8 @@ import type { JoinResponse, JoinRequest } from "./join-messages.ts";
 
 const tokenPrefix = "/trivet/join-tokens/";
 const ttlSecondsMax = 7 * 24 * 3600;
+/** An external etcd accepts 128 operations in a transaction by default. The next token removes the rest. */
+const maxRemovals = 100;
 
 interface IssuedToken {
   fingerprint: string;
@@ -28,8 +30,10 @@ interface IssuedToken {
   expiresAt: string;
 }
 
+export const tokenRequestSchema = v.object({ role: nodeRoleSchema, ttlSeconds: v.number() });
+
 const hex = (length: number) => v.pipe(v.string(), v.regex(/^[0-9a-f]*$/), v.length(length));
-const chosenTokenSchema = v.strictObject({
+export const chosenTokenSchema = v.object({
   id: hex(16),
   secretHash: hex(64),
   proofKey: hex(64),
@@ -41,9 +45,8 @@ const chosenTokenSchema = v.strictObject({
 
 export async function issueToken(
   options: AdmissionOptions,
-  request: { role: NodeRole; ttlSeconds: number },
+  request: v.InferOutput<typeof tokenRequestSchema>,
 ): Promise<IssuedToken & { token: string }> {
-  checkRole(request.role);
   if (!(request.ttlSeconds > 0 && request.ttlSeconds <= ttlSecondsMax))
     throw new StatusError("BadRequest", "the token TTL must be between 1 s and 7 days");
   const { record, token } = createToken(request.role, options.nowMs() + request.ttlSeconds * 1000);
@@ -51,10 +54,11 @@ export async function issueToken(
 }
 
 /** Replaces an earlier registration of the same token, so a TTL of 0 revokes it. */
-export async function registerChosenToken(options: AdmissionOptions, request: object): Promise<IssuedToken> {
-  if (!v.is(chosenTokenSchema, request))
-    throw new StatusError("BadRequest", "the token or its TTL is invalid");
-  const { ttlSeconds, ...token } = request;
+export async function registerChosenToken(
+  options: AdmissionOptions,
+  { id, secretHash, proofKey, role, isReusable, ttlSeconds }: v.InferOutput<typeof chosenTokenSchema>,
+): Promise<IssuedToken> {
+  const token = { id, secretHash, proofKey, role, isReusable };
   return storeToken(options, { ...token, usedBy: "", expiresAtMs: options.nowMs() + ttlSeconds * 1000 });
 }
 
@@ -92,8 +96,8 @@ export async function admitByJoinToken(
     options.nowMs(),
   );
   // MicroK8s has one token for all roles. No role has more privileges than a control-plane node.
-  if (record.proofKey !== undefined && record.role === "control-plane") checkRole(request.role);
-  else if (record.role !== request.role)
+  const admitsAnyRole = record.proofKey !== undefined && record.role === "control-plane";
+  if (!admitsAnyRole && record.role !== request.role)
     throw new StatusError(
       "Forbidden",
       `the join token is for a ${record.role} node, not for a ${request.role}: use "trivet add-node${request.role === "control-plane" ? "" : ` --${request.role}`}"`,
@@ -143,7 +147,7 @@ async function removeExpiredTokens(options: AdmissionOptions, nowMs: number): Pr
   if (expired.length === 0) return;
   await options.backend.transact({
     compare: [],
-    success: expired.map((each) => ({ type: "delete", key: each.key })),
+    success: expired.slice(0, maxRemovals).map((each) => ({ type: "delete", key: each.key })),
     failure: [],
   });
 }

@@ -1,5 +1,6 @@
 import { test } from "node:test";
 import assert from "node:assert/strict";
+import { StatusError } from "#lib/base/errors.ts";
 import { createRequest, certificateCovers } from "#cluster/pki/certificates.ts";
 import type { JoinResponse, JoinRequest } from "./join-messages.ts";
 import { admin, createTestCluster } from "./management.test-support.ts";
@@ -144,4 +145,67 @@ test("a removal without a quorum fails and suggests trivet recover", async () =>
     fixture.call("DELETE", "nodes/n2", undefined, admin),
     /503: .*no quorum.*"trivet recover"/,
   );
+});
+
+test("every route rejects a body of the wrong shape, and changes nothing", async () => {
+  const { call, createJoinRequest, backend, state } = await createTestCluster();
+  const join = await createJoinRequest();
+  const revision = await backend.readRevision();
+  const bodies: [string, object][] = [
+    ["join", { ...join, failureDomain: undefined }],
+    ["join", { ...join, claim: null }],
+    ["join", { ...join, machineAddresses: [7] }],
+    ["join/proof", { tokenId: "0" }],
+    ["taints", { set: [], remove: [] }],
+    ["taints", { node: "n1", set: [], remove: [7] }],
+    ["certificates", { address: "10.0.0.2" }],
+    ["certificates/review", { certificate: "" }],
+    ["certificates/witness", { certificate: "" }],
+    ["tokens", { role: "worker", ttlSeconds: "60" }],
+    ["shared-tokens", { revoke: [7] }],
+    ["shared-tokens", { set: 7 }],
+    ["voters", { voters: "5" }],
+    ["drill/writes", { durationMs: "2000" }],
+    ["drill/outage", { durationMs: 2000, graceful: "true" }],
+  ];
+  for (const [path, body] of bodies)
+    await assert.rejects(call("POST", path, body, admin), /400: failed to parse the request body: \w/, path);
+  assert.deepEqual([await backend.readRevision(), state.voters], [revision, 3]);
+});
+
+test("requests may have the fields of a later release", async () => {
+  const { call, createJoinRequest, backend } = await createTestCluster();
+  const later = { addedLater: true };
+  const secrets = { id: "0".repeat(16), secretHash: "1".repeat(64), proofKey: "2".repeat(64) };
+  const token = { role: "worker", ttlSeconds: 60, ...later };
+  await call("POST", "tokens", token, admin);
+  await call("POST", "tokens/chosen", { ...token, ...secrets, isReusable: false }, admin);
+  await call("POST", "shared-tokens", { set: { worker: secrets, laterRole: {} }, ...later }, admin);
+  const join = { ...(await createJoinRequest()), ...later };
+  await assert.rejects(call("POST", "join", { ...join, version: "2", role: "later" }), /runs Trivet 2/);
+  await call("POST", "join", join);
+  const { kvs } = await backend.range({ key: `/trivet/join-tokens/${secrets.id}` });
+  assert.doesNotMatch(Buffer.from(kvs[0]!.value).toString(), /addedLater/);
+});
+
+test("a node cannot join under a name that no Node can have", async () => {
+  const { call, createJoinRequest } = await createTestCluster();
+  const request = await createJoinRequest();
+  for (const name of ["a..b", "a-.b", "a.-b"])
+    await assert.rejects(call("POST", "join", { ...request, name }), /400: .* is not a valid node name/);
+});
+
+test("expired tokens are removed within etcd's default limit of operations per transaction", async () => {
+  const { createJoinRequest, backend, state } = await createTestCluster();
+  const transact = backend.transact.bind(backend);
+  backend.transact = async (request) => {
+    if (request.success.length > 128) throw new StatusError("BadRequest", "too many operations");
+    return transact(request);
+  };
+  for (let count = 0; count < 130; count++) await createJoinRequest();
+  state.nowMs += 61_000;
+  await createJoinRequest();
+  await createJoinRequest();
+  const { kvs } = await backend.range({ key: "/trivet/join-tokens/", end: "/trivet/join-tokens0" });
+  assert.equal(kvs.length, 2);
 });

@@ -4,27 +4,41 @@
  * cluster administrator. Every control-plane node serves it. It accesses Kubernetes objects only through
  * `NodeDirectory`.
  */
+import * as v from "valibot";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpRequest } from "#lib/base/http.ts";
 import { releaseAddress } from "./address-claims.ts";
 import type { AdmissionOptions } from "./admission.ts";
 import { checkJoinRequest } from "./admission.ts";
-import { renewAgentCertificate } from "#cluster/pki/agent-certificates.ts";
-import { reviewCertificate, reviewPath } from "#cluster/pki/certificate-review.ts";
+import { agentCertificateRequestSchema, renewAgentCertificate } from "#cluster/pki/agent-certificates.ts";
+import { reviewCertificate, reviewPath, reviewRequestSchema } from "#cluster/pki/certificate-review.ts";
 import type { DrillOperations } from "./drill.ts";
-import { handleDrillRequest } from "./drill.ts";
-import { admitByJoinToken, issueToken, registerChosenToken } from "./join-tokens.ts";
+import { drillRequestSchema, handleDrillRequest } from "./drill.ts";
+import {
+  admitByJoinToken,
+  chosenTokenSchema,
+  issueToken,
+  registerChosenToken,
+  tokenRequestSchema,
+} from "./join-tokens.ts";
 import { revokeNode } from "#cluster/pki/node-credentials.ts";
 import { noQuorumError } from "#cluster/state/no-quorum.ts";
-import { changeTaints, recordOwnedTaints } from "#cluster/state/node-taints.ts";
+import { changeTaints, recordOwnedTaints, taintChangeSchema } from "#cluster/state/node-taints.ts";
 import { isNameClaimed, releaseName } from "./name-claims.ts";
 import { admitBySharedToken, createTokenProof } from "./shared-admission.ts";
-import { changeSharedTokens, listSharedTokens } from "./shared-token.ts";
+import {
+  changeSharedTokens,
+  listSharedTokens,
+  proofRequestSchema,
+  sharedTokenChangeSchema,
+} from "./shared-token.ts";
 import { publishApiSans } from "#cluster/state/reserved-hosts.ts";
-import { checkAdministrator, json, withStatusErrors } from "#cluster/state/management-route.ts";
-import type { NodeRole } from "#cluster/state/token.ts";
-import { renewWitnessCertificate } from "#cluster/pki/witness-certificates.ts";
-import type { JoinRequest } from "./join-messages.ts";
+import { checkAdministrator, json, parseBody, withStatusErrors } from "#cluster/state/management-route.ts";
+import {
+  renewWitnessCertificate,
+  witnessCertificateRequestSchema,
+} from "#cluster/pki/witness-certificates.ts";
+import { joinRequestSchema } from "./join-messages.ts";
 
 export interface ManagementOptions extends AdmissionOptions {
   /** Supports `trivet drill`, a failover test that takes down the datastore's leader. */
@@ -40,34 +54,41 @@ export function createManagement(options: ManagementOptions): HttpHandler {
 
 async function route(options: ManagementOptions, request: HttpRequest): Promise<unknown> {
   const path = request.path.replace(/^\/trivet\/v1\//, "");
-  if (path === "join" && request.method === "POST") return join(options, parse<JoinRequest>(request));
-  if (path === "join/proof" && request.method === "POST") return createTokenProof(options, parse(request));
+  if (path === "join" && request.method === "POST") return join(options, request);
+  if (path === "join/proof" && request.method === "POST")
+    return createTokenProof(options, parseBody(proofRequestSchema, request));
   if (path === "taints" && request.method === "POST")
-    return changeTaints(options, request.user, parse(request));
+    return changeTaints(options, request.user, parseBody(taintChangeSchema, request));
   if (path === "certificates" && request.method === "POST")
-    return renewAgentCertificate(options, request.user, parse(request));
+    return renewAgentCertificate(options, request.user, parseBody(agentCertificateRequestSchema, request));
   if (path === reviewPath && request.method === "POST")
-    return reviewCertificate(options.backend, request.user, parse(request));
+    return reviewCertificate(options.backend, request.user, parseBody(reviewRequestSchema, request));
   if (path === "certificates/witness" && request.method === "POST")
-    return renewWitnessCertificate(options, parse(request));
+    return renewWitnessCertificate(options, parseBody(witnessCertificateRequestSchema, request));
   checkAdministrator(request);
   if (path === "certificates/renew" && request.method === "POST")
     return { renewed: await options.renewCertificates() };
   if (path === "status" && request.method === "GET") return options.status();
   if (path === "tokens" && request.method === "POST")
-    return issueToken(options, parse<{ role: NodeRole; ttlSeconds: number }>(request));
+    return issueToken(options, parseBody(tokenRequestSchema, request));
   if (path === "tokens/chosen" && request.method === "POST")
-    return registerChosenToken(options, parse(request));
+    return registerChosenToken(options, parseBody(chosenTokenSchema, request));
   if (path === "shared-tokens" && ["GET", "POST"].includes(request.method)) {
-    if (request.method === "POST") await changeSharedTokens(options.backend, parse(request));
+    if (request.method === "POST")
+      await changeSharedTokens(options.backend, parseBody(sharedTokenChangeSchema, request));
     return { tokens: await listSharedTokens(options.backend) };
   }
   if (path === "voters" && request.method === "POST") {
-    await options.membership.setVoters(parse<{ voters: number }>(request).voters);
+    await options.membership.setVoters(parseBody(v.object({ voters: v.number() }), request).voters);
     return {};
   }
   if (path.startsWith("drill/") && request.method === "POST")
-    return handleDrillRequest(path.slice("drill/".length), options.backend, options.drill, parse(request));
+    return handleDrillRequest(
+      path.slice("drill/".length),
+      options.backend,
+      options.drill,
+      parseBody(drillRequestSchema, request),
+    );
   const encodedName = /^nodes\/([^/]+)$/.exec(path)?.[1];
   if (encodedName !== undefined && request.method === "DELETE") {
     const query = new URLSearchParams(request.query);
@@ -83,7 +104,15 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
   throw new StatusError("NotFound", `the management API has no ${request.method} ${request.path}`);
 }
 
-function join(options: ManagementOptions, request: JoinRequest): Promise<unknown> {
+function join(options: ManagementOptions, httpRequest: HttpRequest): Promise<unknown> {
+  // The version comes first, because it explains why the rest of another release's request may be invalid.
+  const { version } = parseBody(v.pick(joinRequestSchema, ["version"]), httpRequest);
+  if (version !== options.version)
+    throw new StatusError(
+      "BadRequest",
+      `this node runs Trivet ${version} and the cluster runs ${options.version}: install the same version and join again`,
+    );
+  const request = parseBody(joinRequestSchema, httpRequest);
   checkJoinRequest(options, request);
   // Only a node that joins with a pre-shared token sends a `claim`. Other nodes send a token from `add-node`.
   const { claim } = request;
@@ -122,16 +151,4 @@ async function removeNode(
   // `links` is set only if the nodes are connected through WireGuard.
   await options.links?.remove(name);
   return { removed: name };
-}
-
-function parse<T extends object>(request: HttpRequest): T {
-  let value: unknown;
-  try {
-    value = JSON.parse(new TextDecoder().decode(request.body));
-  } catch (cause) {
-    throw new StatusError("BadRequest", "the request body is not JSON", { cause });
-  }
-  if (typeof value !== "object" || value === null)
-    throw new StatusError("BadRequest", "the request body is not a JSON object");
-  return value as T;
 }

@@ -5,7 +5,7 @@
  */
 import { StatusError } from "#lib/base/errors.ts";
 import type { AdmissionOptions } from "./admission.ts";
-import { admitNode, checkRole } from "./admission.ts";
+import { admitNode } from "./admission.ts";
 import { requireAvailableNode } from "./former-member.ts";
 import { findChosenToken } from "./join-tokens.ts";
 import { claimName, nameTakenError } from "./name-claims.ts";
@@ -35,7 +35,6 @@ export async function admitBySharedToken(
   const { name, role } = request;
   const token = await findSharedToken(options.backend, request.tokenId);
   if (!matchesSecret(token, request.secret)) throw unknownSharedTokenError();
-  checkRole(role);
   if (token.role === "worker" && role !== "worker")
     throw new StatusError(
       "Forbidden",

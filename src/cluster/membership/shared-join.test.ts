@@ -9,6 +9,7 @@ import { text } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { issueCertificate } from "#cluster/pki/certificates.ts";
+import { postToCluster } from "./join-client.ts";
 import { admin, createTestCluster } from "./management.test-support.ts";
 import { apiServerName } from "#cluster/pki/pki.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
@@ -20,10 +21,10 @@ const token = deriveSharedToken("for control-plane nodes");
 const workerToken = deriveSharedToken("for workers");
 const set = { "control-plane": toStoredToken(token), worker: toStoredToken(workerToken) };
 
-/** Serves a cluster on loopback. `wire` records the request bodies, and can drop join responses. */
+/** Serves a cluster on loopback. `wire` records the request bodies, and can drop or replace responses. */
 async function startServer(t: TestContext, { commonName = apiServerName, settings = defaultSettings } = {}) {
   const fixture = await createTestCluster(settings);
-  const wire = { received: "", dropsResponse: false };
+  const wire = { received: "", dropsResponse: false, proxyError: "" };
   const { key, certificate } = await issueCertificate(
     fixture.authorities.cluster,
     { commonName, hosts: ["kubernetes"], usages: ["server"], validDays: 1 },
@@ -42,6 +43,7 @@ async function startServer(t: TestContext, { commonName = apiServerName, setting
       signal: t.signal,
     });
     if (wire.dropsResponse && path.endsWith("/join")) response.destroy();
+    else if (wire.proxyError !== "") response.writeHead(502).end(wire.proxyError);
     else response.writeHead(result.status).end(result.body);
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -159,4 +161,10 @@ test("a worker can change only the taints that it declared", async () => {
   assert.deepEqual(state.taints, [taint("quarantine")]);
   await assert.rejects(change({ node: "other" }), /403/);
   await assert.rejects(change({ set: [taint("node.kubernetes.io/out-of-service")] }), /400/);
+});
+
+test("a failure that is not a Status is reported by its HTTP status", async (t) => {
+  const { endpoint, wire } = await startServer(t);
+  wire.proxyError = '{"reason":7,"message":{}}';
+  await assert.rejects(postToCluster(endpoint, "join/proof", {}), { reason: "", message: "HTTP status 502" });
 });

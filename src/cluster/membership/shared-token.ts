@@ -28,19 +28,21 @@ const storedTokensSchema = v.record(v.string(), storedTokenSchema);
 type StoredToken = v.InferOutput<typeof storedTokenSchema>;
 type StoredTokens = Partial<Record<SharedTokenRole, StoredToken>>;
 
-export interface SharedTokenChange {
+export const sharedTokenChangeSchema = v.object({
   /** Each entry replaces the role's current token. */
-  set?: StoredTokens;
+  set: v.exactOptional(v.object(v.entriesFromList(sharedTokenRoles, v.exactOptional(storedTokenSchema)))),
   /** The IDs of the tokens to revoke. */
-  revoke?: string[];
-}
+  revoke: v.exactOptional(v.array(v.string())),
+});
+export type SharedTokenChange = v.InferOutput<typeof sharedTokenChangeSchema>;
 
-export interface ProofRequest {
-  tokenId: string;
-  nonce: string;
+export const proofRequestSchema = v.object({
+  tokenId: v.string(),
+  nonce: v.string(),
   /** Set if the token is from `add-node --token`. */
-  isChosen?: true;
-}
+  isChosen: v.exactOptional(v.boolean()),
+});
+export type ProofRequest = v.InferOutput<typeof proofRequestSchema>;
 
 export const proofResponseSchema = v.object({
   authorityCertificate: v.string(),
@@ -103,14 +105,8 @@ export async function changeSharedTokens(
 ): Promise<void> {
   const isWellFormed = ({ id, secretHash, proofKey }: StoredToken): boolean =>
     /^[0-9a-f]{16}( [0-9a-f]{64}){2}$/.test(`${id} ${secretHash} ${proofKey}`);
-  if (
-    !Array.isArray(revoke) ||
-    !withRoles(set ?? {}).every((token) => v.is(storedTokenSchema, token) && isWellFormed(token))
-  )
-    throw new StatusError(
-      "BadRequest",
-      '"set" must map each role to an id, a secretHash and a proofKey, and "revoke" must be a list of ids',
-    );
+  if (!withRoles(set ?? {}).every(isWellFormed))
+    throw new StatusError("BadRequest", "a token's id, secretHash or proofKey is malformed");
   await updateStored(backend, key, storedTokensSchema, (current) => ({
     ...Object.fromEntries(Object.entries(current ?? {}).filter(([, { id }]) => !revoke.includes(id))),
     ...Object.fromEntries(withRoles(set ?? {}).map(({ role, ...token }) => [role, token])),

@@ -3,6 +3,7 @@
  * it joins, and authenticates with that certificate to any control-plane node to renew it.
  */
 import { isIP } from "node:net";
+import * as v from "valibot";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpUser } from "#lib/base/http.ts";
 import { signRequest } from "./certificates.ts";
@@ -11,12 +12,13 @@ import type { KeyAndCertificate } from "./signing.ts";
 import type { HostDirectory, HostSources } from "#cluster/state/reserved-hosts.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";
 
-export interface AgentCertificateRequest {
+export const agentCertificateRequestSchema = v.object({
   /** IP address of the worker. */
-  address: string;
+  address: v.string(),
   /** A PKCS#10 request (PEM), signed with the kubelet's key. */
-  certificateRequest: string;
-}
+  certificateRequest: v.string(),
+});
+export type AgentCertificateRequest = v.InferOutput<typeof agentCertificateRequestSchema>;
 
 export interface AgentCertificateResponse {
   agentCertificate: string;
@@ -60,7 +62,7 @@ export async function renewAgentCertificate(
     throw new StatusError("Forbidden", "only a node can renew its certificate");
   if (!(await options.nodes.exists(name)))
     throw new StatusError("Forbidden", `node "${name}" is no longer in this cluster`);
-  if (isIP(request.address ?? "") === 0)
+  if (isIP(request.address) === 0)
     throw new StatusError("BadRequest", "the certificate request has no valid node address");
   const signingRequest = { ...request, hosts: await allowedWorkerHosts(options, name, request.address) };
   return {

@@ -14,12 +14,13 @@ import { encode } from "#cluster/state/stored-json.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 
 export const reviewPath = "certificates/review";
+export const reviewRequestSchema = v.object({ name: v.string(), certificate: v.string() });
 const timeoutMs = 10_000;
 
 export async function reviewCertificate(
   backend: Backend,
   user: HttpUser | undefined,
-  request: { name: string; certificate: string },
+  request: v.InferOutput<typeof reviewRequestSchema>,
 ): Promise<{ revoked: boolean }> {
   if (!user?.groups.some((group) => ["system:nodes", "system:masters"].includes(group)))
     throw new StatusError("Unauthorized", "only nodes can request a certificate review");

@@ -5,6 +5,7 @@
  */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
+import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { holdsKeyOf, signRequest } from "./certificates.ts";
@@ -12,14 +13,15 @@ import { requireUnrevoked } from "./node-credentials.ts";
 import { leafDays } from "./pki.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 
-export interface WitnessCertificateRequest {
+export const witnessCertificateRequestSchema = v.object({
   /** IP address of the witness. */
-  address: string;
+  address: v.string(),
   /** PKCS#10 (PEM), signed by the key of `certificate`. */
-  certificateRequest: string;
+  certificateRequest: v.string(),
   /** The witness's current certificate (PEM). */
-  certificate: string;
-}
+  certificate: v.string(),
+});
+export type WitnessCertificateRequest = v.InferOutput<typeof witnessCertificateRequestSchema>;
 
 export interface WitnessCertificateResponse {
   peerCertificate: string;
@@ -67,7 +69,7 @@ export async function renewWitnessCertificate(
   if (!(await options.membership.members()).some((member) => member.name === name))
     throw new StatusError("Forbidden", `node "${name}" is no longer in this cluster`);
   await requireUnrevoked(options.backend, name, new X509Certificate(request.certificate));
-  if (isIP(request.address ?? "") === 0)
+  if (isIP(request.address) === 0)
     throw new StatusError("BadRequest", "the certificate request has no valid node address");
   return { peerCertificate: await signWitnessCertificate(authority, name, request, nowMs) };
 }

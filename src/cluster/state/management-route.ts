@@ -1,6 +1,17 @@
-/** Authorization and error responses for the routes under /trivet/v1. */
+/** Authorization, request bodies and error responses for the routes under /trivet/v1. */
+import * as v from "valibot";
+import type { StatusReason } from "#lib/base/errors.ts";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpRequest, HttpResponse } from "#lib/base/http.ts";
+import { parseJson } from "#lib/base/validate.ts";
+import type { Schema } from "#lib/base/validate.ts";
+
+/** The part of an error response that clients read. */
+export const failureSchema = v.object({
+  message: v.optional(v.string()),
+  /** A newer release may have more reasons. */
+  reason: v.optional(v.custom<StatusReason>((reason) => typeof reason === "string")),
+});
 
 /** Admits only cluster administrators, and turns errors into Status responses. */
 export function requireAdministrator(handler: HttpHandler): HttpHandler {
@@ -28,6 +39,15 @@ export function withStatusErrors(handler: HttpHandler): HttpHandler {
       return json(status.code, status.toStatus());
     }
   };
+}
+
+/** Throws BadRequest unless the body matches the schema. The result includes any fields that the schema omits. */
+export function parseBody<T>(schema: Schema<T>, { body }: HttpRequest): T {
+  try {
+    return parseJson(schema, body, "the request body");
+  } catch (cause) {
+    throw new StatusError("BadRequest", errorMessage(cause), { cause });
+  }
 }
 
 export function json(status: number, value: unknown): HttpResponse {

@@ -17,12 +17,13 @@ export const nodeTaintSchema = v.object({
 });
 export type NodeTaint = v.InferOutput<typeof nodeTaintSchema>;
 
-export interface TaintChange {
-  node: string;
-  set: NodeTaint[];
+export const taintChangeSchema = v.object({
+  node: v.string(),
+  set: v.array(nodeTaintSchema),
   /** The `taintId` of each taint to remove. */
-  remove: string[];
-}
+  remove: v.array(v.string()),
+});
+export type TaintChange = v.InferOutput<typeof taintChangeSchema>;
 
 export interface TaintedNodes {
   /** Rejects with Conflict if the Node was modified concurrently. */
@@ -41,7 +42,6 @@ export async function changeTaints(
   if (!isAdministrator && !(user?.name === `system:node:${node}` && user.groups.includes("system:nodes")))
     throw new StatusError("Forbidden", "only a node itself or an administrator can declare its taints");
   checkTaints(set);
-  if (!Array.isArray(remove)) throw new StatusError("BadRequest", '"remove" must be a list of KEY:EFFECT');
   const touched = new Set([...remove, ...set.map(taintId)]);
   const shouldRemove = (taint: NodeTaint): boolean =>
     touched.has(taintId(taint)) && !includesTaint(set, taint);
@@ -74,13 +74,10 @@ export function recordOwnedTaints(
   return writeStored(backend, ownedTaintsPrefix + node, taints.length === 0 ? undefined : taints);
 }
 
-/** Checks only the shape and the reserved keys. Node validation checks the syntax. */
-export function checkTaints(taints: unknown): void {
-  if (!v.is(v.array(nodeTaintSchema), taints) || taints.some(({ key }) => isSystemTaint(key)))
-    throw new StatusError(
-      "BadRequest",
-      "a declared taint must have an effect and a key outside node.kubernetes.io",
-    );
+/** Checks only the reserved keys. Node validation checks the syntax. */
+export function checkTaints(taints: readonly NodeTaint[]): void {
+  if (taints.some(({ key }) => isSystemTaint(key)))
+    throw new StatusError("BadRequest", "a declared taint must have a key outside node.kubernetes.io");
 }
 
 function includesTaint(taints: readonly NodeTaint[], taint: NodeTaint): boolean {

@@ -2,8 +2,6 @@
  * The CLI's client for the management API: Trivet's own routes under /trivet/v1/ on the API server. By default it calls
  * the local node, with administrator credentials.
  */
-import * as v from "valibot";
-import type { StatusReason } from "#lib/base/errors.ts";
 import { NotRunningError, StatusError } from "#lib/base/errors.ts";
 import type { HttpResponse } from "#lib/base/http.ts";
 import type { Schema } from "#lib/base/validate.ts";
@@ -11,14 +9,9 @@ import { tryParseJson, validate } from "#lib/base/validate.ts";
 import { readBody } from "#lib/http/request.ts";
 import type { HttpsTransportOptions } from "#kube/client/https-transport.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
+import { failureSchema } from "#cluster/state/management-route.ts";
 import { clockProblem } from "#ops/service/host-problems.ts";
 import { localNodeTimeouts, readAdminAccess } from "./local-access.ts";
-
-const failureSchema = v.object({
-  message: v.optional(v.string()),
-  /** A newer release may have more reasons. */
-  reason: v.optional(v.custom<StatusReason>((reason) => typeof reason === "string")),
-});
 
 /** Like `callManagement`, and validates the response, because the node may run another release. */
 export async function queryManagement<T>(
