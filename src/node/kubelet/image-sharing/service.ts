@@ -3,9 +3,10 @@
  * first shared image.
  */
 import { statfs } from "node:fs/promises";
-import { Readable } from "node:stream";
-import { json } from "node:stream/consumers";
-import { cataloguePath, reportAnnotation } from "#kube/contracts/shared-images.ts";
+import { buffer } from "node:stream/consumers";
+import * as v from "valibot";
+import { parseJson, tryParseJson } from "#lib/base/validate.ts";
+import { catalogueFromConfigMap, cataloguePath, reportAnnotation } from "#kube/contracts/shared-images.ts";
 import type { Catalogue, ImageReport } from "#kube/contracts/shared-images.ts";
 import { diskPressureFraction } from "../plan/upkeep-settings.ts";
 import { nodes } from "../types.ts";
@@ -34,6 +35,12 @@ const offerTimeoutMs = 5_000;
 /** Only Gone and Invalid are permanent. Other errors may come from an API server that is starting or is older. */
 const permanentErrorCodes = [410, 422];
 const maxRejections = 1000;
+
+const failureSchema = v.object({ message: v.string() });
+const configMapSchema = v.object({
+  metadata: v.object({ namespace: v.string(), name: v.string(), resourceVersion: v.string() }),
+  data: v.exactOptional(v.record(v.string(), v.string())),
+});
 
 export class SharingService {
   readonly reconciler: ImageReconciler;
@@ -101,12 +108,16 @@ export class SharingService {
       signal,
     });
     const { status, body } = await unlessAborted(request, signal);
-    const response = (await json(Readable.from(body instanceof Uint8Array ? [body] : body))) as ConfigMap & {
-      message?: string;
-    };
-    if (permanentErrorCodes.includes(status)) return this.#recordRejection(record, response.message ?? "");
-    if (status !== 200) throw new Error(response.message);
-    onCatalogue(response);
+    const bytes = body instanceof Uint8Array ? body : await buffer(body);
+    if (status !== 200) {
+      const reason = tryParseJson(failureSchema, bytes)?.message ?? `HTTP status ${status}`;
+      if (permanentErrorCodes.includes(status)) return this.#recordRejection(record, reason);
+      throw new Error(reason);
+    }
+    const stored = parseJson(configMapSchema, bytes, "the response to the offer");
+    // This throws for an invalid catalogue, so that the import is offered again.
+    catalogueFromConfigMap(stored);
+    onCatalogue(stored);
     if (this.#localImages.of(image)?.stage === "offered")
       this.#localImages.set({ ...record, stage: "stored" });
     void this.reconciler.requestSync();
