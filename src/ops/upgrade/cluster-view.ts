@@ -3,7 +3,9 @@
  * and upgrade all nodes. A worker sees only the Kubernetes version and its replicated volumes. A witness, which only
  * votes in the datastore, sees only the datastore's members.
  */
+import * as v from "valibot";
 import { splitHostPort } from "#lib/base/host-port.ts";
+import { validate } from "#lib/base/validate.ts";
 import { listReplicatedVolumes, listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
@@ -18,7 +20,7 @@ import { findRemovedApis } from "./removed-apis.ts";
 import { remoteSteps } from "./step-stream.ts";
 import type { NodeSteps } from "./steps.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
-import { readStatus } from "#ops/status/node-status.ts";
+import { nodeStatusSchema, readStatus } from "#ops/status/node-status.ts";
 import { readWitnessStatus } from "#ops/status/witness-status.ts";
 import { NodeApiClient, withNodeApiClient } from "./node-api-client.ts";
 
@@ -34,6 +36,9 @@ export interface ClusterView {
   close?(): Promise<void>;
 }
 
+const versionSchema = v.object({ gitVersion: v.string() });
+const datastoreStatusSchema = v.pick(nodeStatusSchema, ["highAvailability"]);
+
 const emptyHealth: Health = { leader: "", members: [], nodes: [], pods: [] };
 
 /** The view that is used if the local node is not responding. */
@@ -41,11 +46,8 @@ export const emptyClusterView: ClusterView = { health: () => Promise.resolve(emp
 
 export async function openClusterView(dataDir: string, identity: NodeIdentity): Promise<ClusterView> {
   if (identity.role === "witness") return { health: () => witnessHealth(dataDir) };
-  const { gitVersion } = (await withNodeApiClient(dataDir, identity, (api) =>
-    api.client.getPath("/version"),
-  )) as {
-    gitVersion: string;
-  };
+  const version = await withNodeApiClient(dataDir, identity, ({ client }) => client.getPath("/version"));
+  const { gitVersion } = validate(versionSchema, version, "the API server's version");
   if (identity.role === "worker")
     return { health: () => workerHealth(dataDir, identity), kubernetesVersion: gitVersion };
   const { members } = (await readStatus(dataDir)).highAvailability;
@@ -60,7 +62,13 @@ export async function openClusterView(dataDir: string, identity: NodeIdentity): 
       nodes: (await api.nodes()).map(nodeHealth),
       pods: await api.pods(),
       volumes: await listReplicatedVolumes(api.client),
-      ...datastoreHealth((await api.client.getPath("/trivet/v1/status")) as NodeStatus),
+      ...datastoreHealth(
+        validate(
+          datastoreStatusSchema,
+          await api.client.getPath("/trivet/v1/status"),
+          "the cluster's status",
+        ),
+      ),
     }),
     admin: {
       client: api.client,
@@ -96,7 +104,9 @@ async function witnessHealth(dataDir: string): Promise<Health> {
   return { ...emptyHealth, ...datastoreHealth(status) };
 }
 
-function datastoreHealth({ highAvailability }: NodeStatus): Pick<Health, "leader" | "members"> {
+function datastoreHealth({
+  highAvailability,
+}: Pick<NodeStatus, "highAvailability">): Pick<Health, "leader" | "members"> {
   const { leader, members, external } = highAvailability;
   return { leader, members: external === undefined ? members : [] };
 }
