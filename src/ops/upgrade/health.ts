@@ -50,7 +50,7 @@ export function nodeHealth({ metadata, status }: Node): NodeHealth {
 /** Returns undefined for a pod that is expected to terminate. */
 export function podHealth({ metadata, spec, status }: Pod, nowMs: number): PodHealth | undefined {
   if (metadata.deletionTimestamp !== undefined || spec?.restartPolicy !== "Always") return undefined;
-  const containers = status?.containerStatuses ?? [];
+  const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
   return {
     uid: metadata.uid ?? "",
     name: `${metadata.namespace}/${metadata.name}`,

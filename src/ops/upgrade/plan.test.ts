@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { factsOf, healthOf, volumeIn } from "./cluster.test-support.ts";
-import { podHealth, quorumRisk } from "./health.ts";
+import { findPodRegression, podHealth, quorumRisk } from "./health.ts";
 import { planUpgrade } from "./plan.ts";
 import type { UpgradeInputs } from "./plan.ts";
 import type { NodeFacts, Target } from "./steps.ts";
@@ -142,4 +142,18 @@ test("pods that run to completion or crashed recently are not used to judge a re
     [true, false],
   );
   assert.equal(podHealth({ metadata: {}, spec: { ...spec, restartPolicy: "Never" } }, 0), undefined);
+});
+
+test("a sidecar's restart counts like that of any other container", () => {
+  function podsWith(restartCount: number, lastState = {}) {
+    const initContainerStatuses = [
+      { name: "", image: "", imageID: "", ready: true, restartCount, lastState },
+    ];
+    const status = { conditions: [{ type: "Ready", status: "True" }], initContainerStatuses };
+    const spec = { containers: [], restartPolicy: "Always", nodeName: "a" };
+    return [podHealth({ metadata: { namespace: "shop", name: "web" }, spec, status }, 0)!];
+  }
+  assert.match(findPodRegression(podsWith(0), podsWith(1), "a") ?? "", /shop\/web was restarted/);
+  const crashed = { terminated: { exitCode: 1, finishedAt: new Date(0).toISOString() } };
+  assert.equal(findPodRegression(podsWith(1, crashed), podsWith(2, crashed), "a"), undefined);
 });
