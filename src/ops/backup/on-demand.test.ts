@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { TestContext } from "node:test";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
 import { defaultPolicy } from "./policy.ts";
 import { createClient } from "#kube/client/client.ts";
@@ -11,23 +12,7 @@ const path = "/trivet/v1/scheduled-backups";
 const ignore = (): void => undefined;
 
 test("the route requires an administrator, and rejects invalid policies and requests", async (t) => {
-  const api = testServer();
-  await api.ready();
-  const admin = { name: "admin", groups: ["system:masters"] };
-  const status: Partial<ReplicaStatus> = { clusterId: "1111111111111111", members: [] };
-  const backups = startBackups(api, {
-    node: "n1",
-    dataDir: "/nowhere",
-    volumeProcess,
-    clusterKey: "key",
-    client: createClient({
-      transport: (request) => api.handler({ ...request, user: admin }),
-      userAgent: "test",
-    }),
-    logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
-    replica: { status: async () => status as ReplicaStatus, onStatus: () => ignore },
-  });
-  t.after(() => backups.close().then(() => api.close()));
+  const { api, backups } = await startNode(t);
   const send = jsonClient(api);
   const user = { name: "system:node:n2", groups: ["system:nodes", "system:authenticated"] };
   for (const method of ["GET", "PUT", "POST"])
@@ -43,3 +28,33 @@ test("the route requires an administrator, and rejects invalid policies and requ
     assert.equal((await send("POST", path, invalid)).status, 400);
   assert.equal(backups.status(), undefined);
 });
+
+test("backups start although the first request has failed to start them", async (t) => {
+  let isStopped = true;
+  const { api } = await startNode(t, async () => assert.ok(!isStopped, "the replica is stopped"));
+  const send = jsonClient(api);
+  assert.equal((await send("GET", path)).status, 500);
+  isStopped = false;
+  assert.equal((await send("GET", path)).status, 200);
+});
+
+async function startNode(t: TestContext, reachReplica = () => Promise.resolve()) {
+  const api = testServer();
+  await api.ready();
+  const admin = { name: "admin", groups: ["system:masters"] };
+  const status: Partial<ReplicaStatus> = { clusterId: "1111111111111111", members: [] };
+  const backups = startBackups(api, {
+    node: "n1",
+    dataDir: "/nowhere",
+    volumeProcess,
+    clusterKey: "key",
+    client: createClient({
+      transport: (request) => api.handler({ ...request, user: admin }),
+      userAgent: "test",
+    }),
+    logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    replica: { status: () => reachReplica().then(() => status as ReplicaStatus), onStatus: () => ignore },
+  });
+  t.after(() => backups.close().then(() => api.close()));
+  return { api, backups };
+}

@@ -23,15 +23,17 @@ export function startBackups(
   let loading: Promise<BackupService> | undefined;
   let loaded: BackupService | undefined;
   const load = (): Promise<BackupService> =>
-    (loading ??= import("./service.ts").then(
-      async ({ startBackupService }) => (loaded = await startBackupService(options)),
-    ));
+    (loading ??= import("./service.ts")
+      .then(async ({ startBackupService }) => (loaded = await startBackupService(options)))
+      .catch((error: unknown) => {
+        loading = undefined;
+        throw error;
+      }));
   const { cache } = storedOf(api.registry.builtIn("", "secrets"));
   const key = `${cache.keyPrefix}${stateSecret.namespace}/${stateSecret.name}`;
   const loadIfConfigured = (): void => {
     if (loading !== undefined || cache.get(key) === undefined) return;
     load().catch((error: unknown) => {
-      loading = undefined;
       options.logger.error("failed to start scheduled backups", { error: String(error) });
     });
   };
