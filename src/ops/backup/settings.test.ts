@@ -54,3 +54,10 @@ test("parses credentials in the AWS and shell file formats", () => {
   assert.throws(() => parseCredentials("AWS_ACCESS_KEY_ID=id", "f"), /f has no valid AWS_SECRET_ACCESS_KEY/);
   assert.throws(() => parseCredentials("[a]\nx=1\n[b]\nx=1", "f"), /no profile "default"/);
 });
+
+test("empty AWS variables count as unset", () => {
+  const empty = { ...environment, AWS_ENDPOINT_URL: "", AWS_REGION: "" };
+  assert.deepEqual(resolvePolicy({ to: settings.to }, policy, empty), policy);
+  const { destination } = resolvePolicy({ to: "s3://b", s3Endpoint: "s3.test" }, defaultPolicy, empty);
+  assert.partialDeepStrictEqual(destination, { region: "us-east-1" });
+});

@@ -23,7 +23,9 @@ export function resolveBucket(
   environment: NodeJS.ProcessEnv,
 ): Bucket {
   const { bucket, prefix } = parseBucketUrl(url);
-  const endpoint = parseEndpoint(settings.s3Endpoint ?? environment["AWS_ENDPOINT_URL"] ?? current?.endpoint);
+  const endpoint = parseEndpoint(
+    settings.s3Endpoint ?? (environment["AWS_ENDPOINT_URL"] || current?.endpoint),
+  );
   const inherited = current?.endpoint === endpoint.origin ? current : undefined;
   if (
     endpoint.protocol === "http:" &&
@@ -37,7 +39,7 @@ export function resolveBucket(
   const credentials =
     credentialsFile === undefined
       ? (credentialsInEnvironment(environment) ?? inherited?.credentials)
-      : parseCredentials(readText(credentialsFile), credentialsFile, environment["AWS_PROFILE"]);
+      : parseCredentials(readText(credentialsFile), credentialsFile, environment["AWS_PROFILE"] || undefined);
   if (credentials === undefined)
     throw new Error(
       "the bucket needs credentials: use --s3-credentials-file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
@@ -45,7 +47,7 @@ export function resolveBucket(
   const ca = caFile === undefined ? inherited?.ca : readCertificates(caFile);
   const regionOfHost = /\.([a-z-]+-\d+)\.amazonaws\.com$/.exec(endpoint.hostname)?.[1];
   const region =
-    settings.s3Region ?? inherited?.region ?? regionOfHost ?? environment["AWS_REGION"] ?? "us-east-1";
+    settings.s3Region ?? inherited?.region ?? regionOfHost ?? (environment["AWS_REGION"] || "us-east-1");
   if (!/^[\w-]+$/.test(region)) throw new Error(`"${region}" is not a valid S3 region`);
   return {
     type: "s3",
