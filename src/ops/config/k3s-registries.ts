@@ -4,7 +4,7 @@ import { defaultRegistryEntry } from "#cluster/state/node-settings.ts";
 import type { RegistryLogin } from "#cluster/state/node-settings.ts";
 import { endpointUrl, parseK3sRegistries, registryNameOf } from "./k3s-registries-format.ts";
 import type { K3sConfig, K3sMirror } from "./k3s-registries-format.ts";
-import { renderFiles } from "./registry-hosts.ts";
+import { entryOfMirror, renderFiles } from "./registry-hosts.ts";
 import type { RegistryHost, Server } from "./registry-hosts.ts";
 
 type K3sServer = Server & { logins: RegistryLogin[] };
@@ -38,10 +38,10 @@ function mirrorServers(
   { endpoint = [], rewrite = "" }: K3sMirror,
   configs: Record<string, K3sConfig>,
 ): K3sServer[] {
-  return endpoint.map(({ origin, protocol, host, pathname }) => {
+  return endpoint.map((url) => {
+    const { origin, host, pathname } = url;
     const apiRoot = (pathname.replace(/\/+$/, "") || "/v2") + rewrite;
-    // A parsed URL omits its default port, which the key may have.
-    const config = configs[registryNameOf(host)] ?? configs[`${host}:${protocol === "https:" ? 443 : 80}`];
+    const config = configs[registryNameOf(host)] ?? entryOfMirror(configs, url);
     return { ...serverAt(origin + apiRoot, config), isApiRoot: apiRoot !== "/v2" };
   });
 }

@@ -31,7 +31,7 @@ export function registryHosts(registries: Registries, warn: (text: string) => vo
     const upstream = { url: `${scheme}://${host === "docker.io" ? "registry-1.docker.io" : host}`, registry };
     const mirrors = (registry.mirrors ?? []).map((url) => ({
       url,
-      registry: registries[new URL(url).host] ?? {},
+      registry: entryOfMirror(registries, new URL(url)) ?? {},
     }));
     const logins = [...mirrors, upstream].flatMap(({ url, registry: { username, "password-file": file } }) =>
       username === undefined || file === undefined
@@ -41,6 +41,11 @@ export function registryHosts(registries: Registries, warn: (text: string) => vo
     const isLoginOnly = Object.keys(registry).every((key) => ["username", "password-file"].includes(key));
     return { host, files: isLoginOnly ? {} : renderFiles(upstream, mirrors), logins };
   });
+}
+
+/** A parsed URL omits its default port, which the entry's key may have. */
+export function entryOfMirror<T>(entries: Record<string, T>, { protocol, host }: URL): T | undefined {
+  return entries[host] ?? entries[`${host}:${protocol === "https:" ? 443 : 80}`];
 }
 
 /** Throws if writing would replace a hosts.toml that Trivet did not create. */
