@@ -7,8 +7,12 @@ const secretPatterns: [RegExp, string][] = [
   [/\b(Bearer|Basic) +[\w~+/.=-]{8,}/gi, "$1 (a secret)"],
   // Join tokens: ID.SECRET.
   [/\b([0-9a-f]{8})\.[0-9a-f]{32}\b/g, "$1.(a secret)"],
-  [/(https?:\/\/[^\s/:@"]+):[^\s/@"]+@/g, "$1:(a password)@"],
-  [/("?\b(?:password|passwd|secret|token|apikey|api_key)"?\s*[:=]\s*"?)[^\s",}]{4,}/gi, "$1(a secret)"],
+  [/(:\/\/[^\s/:@"]+):[^\s/@"]+@/g, "$1:(a password)@"],
+  // The name may have a prefix, as in DB_PASSWORD. JSON inside a log message has escaped quotes.
+  [
+    /((?:password|passwd|passphrase|secret|token|api_?key|secret_?access_?key)\\?"?\s*[:=]\s*(?:\\?")?)[^\s",}]{4,}/gi,
+    "$1(a secret)",
+  ],
 ];
 
 export function redactSecrets(text: string): string {

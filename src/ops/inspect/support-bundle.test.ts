@@ -74,6 +74,19 @@ test("redaction removes secrets and leaves other text unchanged", () => {
   assert.equal(redactSecrets("got eyJhbGciOiJSUzI1.eyJpc3MiOiJrdWIi.c2lnbmF0dXJl"), "got (a token)");
 });
 
+test("redaction covers every kind of proxy URL, and names that only end in a secret's name", () => {
+  for (const text of [
+    "socks5://me:hunter22@proxy.example:1080",
+    "DB_PASSWORD=hunter22",
+    "AWS_SECRET_ACCESS_KEY=hunter22",
+    "GET https://registry.example/v2?access_token=hunter22",
+    '{"sessionToken":"hunter22"}',
+    '{"passphrase":"hunter22"}',
+    String.raw`{"error":"unexpected {\"password\":\"hunter22\"}"}`,
+  ])
+    assert.doesNotMatch(redactSecrets(text), /hunter22/);
+});
+
 async function unpack(archive: Buffer): Promise<Map<string, string>> {
   const files = new Map<string, string>();
   const tar = extract();
