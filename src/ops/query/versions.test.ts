@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { olderRows, toVersions } from "./versions.ts";
+import { olderRows, resolveKind, toVersions } from "./versions.ts";
 
 const object = (kind: string, manager: string, content: object): KubeObject => ({
   apiVersion: "v1",
@@ -78,4 +78,10 @@ test("the undo journal has the versions that the datastore has compacted", () =>
   ];
   assert.deepEqual(olderRows(changes, undefined), rows);
   assert.deepEqual(olderRows(changes, rows[1]), rows.slice(0, 1));
+});
+
+test("a kind may have its group, as in the output of kubectl and undelete", () => {
+  for (const text of ["deploy", "Deployment", "deployment.apps", "deployments.v1.apps"])
+    assert.equal(resolveKind(text), "deployment");
+  assert.equal(resolveKind("Widget.example.com"), "widget");
 });

@@ -103,10 +103,10 @@ export function toVersions(rows: readonly Row[], authors: readonly Author[] = []
 
 /**
  * Resolves any name that kubectl accepts to a lower-case kind. An unknown name is assumed to be a custom resource's
- * kind.
+ * kind. The group is ignored.
  */
-function resolveKind(text: string): string {
-  const lowerCase = text.toLowerCase();
+export function resolveKind(text: string): string {
+  const [lowerCase = ""] = text.toLowerCase().split(".");
   const found = allKinds.find(({ kind, plural, singular, shortNames = [] }) =>
     [kind.toLowerCase(), plural, singular, ...shortNames].includes(lowerCase),
   );
