@@ -34,7 +34,7 @@ for name in bin lib share; do
   mkdir -p /run/local/$name/changes /run/local/$name/work
   mount -t overlay -o lowerdir=/usr/local/$name,upperdir=/run/local/$name/changes,workdir=/run/local/$name/work overlay /usr/local/$name
 done
-unset KUBECONFIG TRIVET_DATA_DIR
+unset KUBECONFIG TRIVET_DATA_DIR TRIVET_LAB_SHARED_HOME
 export HOME=/var/lib/home
 mkdir "$HOME"
 

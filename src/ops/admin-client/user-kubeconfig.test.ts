@@ -66,6 +66,16 @@ test("a foreign kubeconfig is kept, and the copy is written next to it", options
   assert.equal(readFileSync(join(kube, "config"), "utf8"), "mine");
 });
 
+test("a lab node neither replaces nor removes a copy in the machine's home directory", options, (t) => {
+  const { dataDir, account, kube, install } = setUp(t);
+  install();
+  process.env["TRIVET_LAB_SHARED_HOME"] = account.home;
+  t.after(() => delete process.env["TRIVET_LAB_SHARED_HOME"]);
+  assert.equal(install(), undefined);
+  removeKubeconfig(dataDir, account);
+  assert.deepEqual(readdirSync(kube), ["config"]);
+});
+
 test("symlinks in the home directory cannot redirect writes to root's files", options, (t) => {
   const { dataDir, kube, install, reported } = setUp(t);
   symlinkSync(dataDir, kube);

@@ -82,6 +82,8 @@ function usesLoopback(dataDir: string, original: string, existing = ""): boolean
 
 /** Root needs no fallback path, because it can read the node's own kubeconfig. */
 function candidatePaths({ uid, home }: Account): string[] {
+  // On a node of `trivet lab`, this directory belongs to the real machine, which may run a cluster of its own.
+  if (home === process.env["TRIVET_LAB_SHARED_HOME"]) return [];
   return (uid === 0 ? ["config"] : ["config", "trivet.config"]).map((name) => join(home, ".kube", name));
 }
 

@@ -20,6 +20,7 @@ import {
 } from "./cgroups.ts";
 import { restoreDiscardsOfFreeDevices } from "#lib/host/loop-discards.ts";
 import { execute, startProcess } from "#lib/host/subprocess.ts";
+import { ownAccount } from "#ops/admin-client/home-files.ts";
 import { settingKeys, envVariableOf } from "#ops/config/settings.ts";
 import { mountDisk } from "./disk.ts";
 import { childrenOf, identifyProcess, isAlive, signal } from "./processes.ts";
@@ -207,8 +208,14 @@ function hostEnvironment(): NodeJS.ProcessEnv {
   const kept = Object.entries(process.env).filter(
     ([name]) => !machineOnly.test(name) && !settings.includes(name),
   );
-  // Install commands elsewhere, because /usr/local is shared with the machine.
-  return { ...Object.fromEntries(kept), TRIVET_COMMANDS_PREFIX: "/var/lib/trivet-lab-local" };
+  const { home } = ownAccount();
+  const isHomeShared = !privateDirectories.some((path) => `${home}/`.startsWith(`${path}/`));
+  return {
+    ...Object.fromEntries(kept),
+    // Install commands elsewhere, because /usr/local is shared with the machine.
+    TRIVET_COMMANDS_PREFIX: "/var/lib/trivet-lab-local",
+    ...(isHomeShared && { TRIVET_LAB_SHARED_HOME: home }),
+  };
 }
 
 export interface CommandResult {
