@@ -13,7 +13,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync } from "
 import { access, constants, rename, rm, symlink } from "node:fs/promises";
 import { basename, dirname, join, relative } from "node:path";
 import { canonicalPath } from "#lib/host/paths.ts";
-import { writeFileAtomicSync } from "#lib/host/files.ts";
+import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import { flushPath } from "#lib/host/flush.ts";
 import { copyTree, flushTree, isPackaged, ensureNodeBinary, versionOfTree } from "./tree.ts";
 
@@ -68,6 +68,16 @@ export class ReleaseStore {
     if (await isExecutable(tree)) return tree;
     await remove(tree);
     return installed;
+  }
+
+  /** Makes this node run a copy of another node's release. Returns false if that node runs the installed one. */
+  async copyCurrentOf(other: ReleaseStore): Promise<boolean> {
+    const source = other.read("current");
+    if (source === undefined || dirname(source) !== other.directory) return false;
+    const tree = await this.add(join(this.directory, basename(source)), (each) => copyTree(source, each));
+    await this.setLink("current", tree);
+    await this.supersede(readIfExists(join(other.directory, "superseded"))?.trim());
+    return true;
   }
 
   read(link: Link): string | undefined {

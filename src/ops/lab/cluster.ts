@@ -6,6 +6,8 @@ import { access, readFile } from "node:fs/promises";
 import { waitUntil } from "#lib/async/wait.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { parseJson } from "#lib/base/validate.ts";
+import { ReleaseStore } from "#release/release-store.ts";
+import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { nodeStatusSchema } from "#ops/status/node-status.ts";
 
 import { createLab, defaultLabDir, nodeService, openLab } from "./lab.ts";
@@ -125,7 +127,8 @@ export async function labAddNode(
   const joinString = await createJoinString(lab, program, member.name, role, timeoutSeconds);
   const host = await lab.addHost(role);
   progress(`${host.name}: joining`);
-  await joinNode(lab, program, host, joinString, timeoutSeconds);
+  const joining = await withReleaseOf(lab, program, member.name, host.name);
+  await joinNode(lab, joining, host, joinString, timeoutSeconds);
   if (hosts.every(({ state, cutOffFrom }) => state === "running" && cutOffFrom.length === 0))
     await waitForHighAvailability(lab, program, member.name, timeoutSeconds);
   return host;
@@ -158,6 +161,25 @@ export async function labDown({ dir = defaultLabDir }: LabLocation = {}): Promis
   const exists = (await loadState(dir)) !== undefined;
   if (exists) await (await openLab(dir)).down();
   return exists;
+}
+
+/**
+ * A node must join with the cluster's version. After an upgrade that is not the installed one, so the new host gets a
+ * copy of the member's release. The launcher forwards every command to that release, except `join`.
+ */
+async function withReleaseOf(
+  lab: Lab,
+  program: NodeProgram,
+  member: string,
+  host: string,
+): Promise<NodeProgram> {
+  const [from, to] = [lab.pathOf(member, program.dataDir), lab.pathOf(host, program.dataDir)];
+  const isCopied = await withDataDirectory(to, () =>
+    new ReleaseStore(to).copyCurrentOf(new ReleaseStore(from)),
+  );
+  if (!isCopied) return program;
+  const copy = trivetProgram([`${program.dataDir}/release/trivet`]);
+  return { ...program, join: (...args) => copy.join(...args) };
 }
 
 async function createJoinString(
