@@ -23,6 +23,7 @@ export const internalVariables = [
   "TRIVET_COMMAND",
   "TRIVET_FOLLOWED",
   "TRIVET_LAB_CLOCK",
+  "TRIVET_LAB_SHARED_HOME",
   "TRIVET_RELEASE_LINK",
   "TRIVET_ROOT",
   "TRIVET_UNIT",
