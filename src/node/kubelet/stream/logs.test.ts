@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { appendFileSync } from "node:fs";
 import { appendFile, mkdtemp, rename, rm, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -39,6 +40,12 @@ async function read(overrides: Partial<LogRequest> = {}): Promise<string> {
   for await (const chunk of readLog(request(overrides))) text += chunk.toString();
   return text;
 }
+
+test("tail returns no more lines than requested while the container writes", async () => {
+  await writeFile(path, line(1, "one") + line(2, "two"));
+  const running = () => (appendFileSync(path, line(3, "three")), true);
+  assert.equal(await read({ tailLines: 1, running }), "two\n");
+});
 
 test("joins partial lines, and applies tail, since, timestamps and the byte limit", async () => {
   await writeFile(path, line(1, "one") + line(2, "tw", "P") + line(2, "o") + line(3, "three"));

@@ -43,12 +43,14 @@ async function* readBlocks(request: LogRequest): AsyncGenerator<Buffer> {
   const buffer = Buffer.alloc(blockBytes);
   let file = await openNewest(directory, name);
   try {
-    let position = request.tailLines === undefined ? 0 : await tailStart(file, request.tailLines);
+    let { size } = await file.stat();
+    let position = request.tailLines === undefined ? 0 : await tailStart(file, size, request.tailLines);
     while (!request.signal.aborted) {
       // Check both before reading, so that everything written before an exit or a rotation is read.
       const running = request.running();
       await using next = changes && (await successor(directory, name, file));
-      const { size } = await file.stat();
+      // Without following, later lines would exceed the requested tail.
+      if (changes) ({ size } = await file.stat());
       // The file was truncated, for example to free disk space.
       if (size < position) position = 0;
       while (position < size && !request.signal.aborted) {
@@ -100,9 +102,8 @@ async function uncompressedFiles(directory: PinnedFile, name: string): Promise<s
   return (await logFiles(directory, name)).filter((each) => !/\.(gz|tmp)$/.test(each));
 }
 
-/** Returns the offset at which the last `count` lines begin. */
-async function tailStart(file: FileHandle, count: number): Promise<number> {
-  const { size } = await file.stat();
+/** Returns the offset at which the last `count` lines before `size` begin. */
+async function tailStart(file: FileHandle, size: number, count: number): Promise<number> {
   if (count === 0) return size;
   const buffer = Buffer.alloc(blockBytes);
   let missing = count;
