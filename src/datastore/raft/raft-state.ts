@@ -130,7 +130,12 @@ export class RaftState {
     } else if (type !== "propose" && type !== "readIndex") {
       message = { ...message, term: this.term };
     }
-    if (type === "appendResponse" || type === "voteResponse" || type === "preVoteResponse") {
+    const isPromise = type === "appendResponse" || type === "voteResponse" || type === "preVoteResponse";
+    // A vote request must describe a durable log. After a crash, this member may campaign for the same term with only
+    // that log, and receive the votes for this request.
+    const describesUnstableLog =
+      type === "vote" && this.config.asyncStorageWrites && this.log.hasNextOrInProgressEntries();
+    if (isPromise || describesUnstableLog) {
       this.messagesAfterAppend.push(message);
     } else {
       assert(message.to !== this.id, "a member may send only votes and acknowledgements to itself");
