@@ -46,8 +46,9 @@ export function singleVoterConfState(id: string): ConfState {
 }
 
 /**
- * Queries every peer once for a successor cluster. Resolves when a peer reports one, when all peers have responded or
- * failed, or after the timeout.
+ * Queries every peer once for a successor cluster. Resolves when a peer reports one, or when all peers have responded,
+ * failed or timed out. The timeout applies to each of the three round trips (TCP, TLS and greeting), so a distant peer
+ * has time to respond, and a dead peer costs only one timeout.
  */
 export async function querySuccessor(options: {
   peers: MemberRecord[];
@@ -57,20 +58,18 @@ export async function querySuccessor(options: {
 }): Promise<Succession | undefined> {
   const { peers, greeting, tls, timeoutMs } = options;
   const abort = new AbortController();
-  const timer = setTimeout(() => abort.abort(), timeoutMs);
   try {
     return await new Promise<Succession | undefined>((resolve) => {
       let pending = peers.length;
       if (pending === 0) resolve(undefined);
       for (const peer of peers) {
-        void queryPeer(peer.address, greeting, tls, abort.signal).then((response) => {
+        void queryPeer(peer.address, greeting, tls, timeoutMs, abort.signal).then((response) => {
           pending--;
           if (response !== undefined || pending === 0) resolve(response);
         });
       }
     });
   } finally {
-    clearTimeout(timer);
     abort.abort();
   }
 }
@@ -94,6 +93,7 @@ function queryPeer(
   address: string,
   greeting: Greeting,
   tls: PeerTls,
+  timeoutMs: number,
   signal: AbortSignal,
 ): Promise<Succession | undefined> {
   const { ca, cert, key } = tls;
@@ -106,6 +106,7 @@ function queryPeer(
       minVersion: "TLSv1.3",
       checkServerIdentity: () => undefined,
     });
+    let timer: NodeJS.Timeout | undefined;
     const connection = new PeerConnection(
       socket,
       {
@@ -114,10 +115,19 @@ function queryPeer(
           connection.close("query complete");
         },
         onFrame: () => undefined,
-        onClose: () => resolve(undefined),
+        onClose() {
+          clearTimeout(timer);
+          resolve(undefined);
+        },
       },
       supportedFormats,
     );
+    const startRoundTrip = () => {
+      clearTimeout(timer);
+      timer = setTimeout(() => connection.close("query timed out"), timeoutMs);
+    };
+    startRoundTrip();
+    socket.once("connect", startRoundTrip).once("secureConnect", startRoundTrip);
     signal.addEventListener("abort", () => connection.close("query cancelled"));
     socket.once("secureConnect", () => connection.greet(greeting));
   });
