@@ -73,7 +73,10 @@ export class SimulatedDisk {
       open: (name) => this.#open(name, hooks, guarded),
       rename: (from, to) => guarded("rename", () => this.#rename(from, to)),
       remove: (name) => guarded("remove", () => this.#changeDirectory(() => this.#files.delete(name))),
-      flushNames: () => guarded("flushNames", () => (this.#directoryVersions = [new Map(this.#files)])),
+      flushNames: (done) => {
+        guarded("flushNames", () => undefined);
+        this.#flushNames(hooks, done);
+      },
     };
   }
 
@@ -177,6 +180,16 @@ export class SimulatedDisk {
         hooks.onDurable(name, write.position, write.bytes);
       }
       hooks.onOperation("after a flush");
+      done(undefined);
+    });
+  }
+
+  #flushNames(hooks: DiskHooks, done: (error: Error | undefined) => void): void {
+    const outdated = new Set(this.#directoryVersions.slice(0, -1));
+    hooks.later(this.flushMs * this.#random.between(...this.flushSpread), () => {
+      hooks.onOperation("before the end of flushNames");
+      this.#directoryVersions = this.#directoryVersions.filter((version) => !outdated.has(version));
+      hooks.onOperation("after the end of flushNames");
       done(undefined);
     });
   }

@@ -29,7 +29,7 @@ export interface ApplierEvents {
   onDone(responses: Message[]): void;
   /** Called when a write to the store fails because the disk is full. */
   onFull(): void;
-  /** Called some time after `onFull`. The owner should call `run` again. */
+  /** Called some time after `onFull`, or after a flush that `run` waits for. The owner should call `run` again. */
   onRetry(): void;
 }
 
@@ -52,6 +52,8 @@ export class Applier {
   #stopped = false;
   /** The store that received the last batch. Installing a snapshot replaces the store. */
   #lastStore: object | undefined;
+  /** The store whose value files must be flushed before the next batch. */
+  #flushingStore: object | undefined;
 
   constructor(state: ReplicaState, clock: Clock, events: ApplierEvents) {
     this.#state = state;
@@ -106,15 +108,21 @@ export class Applier {
 
   #applyBatch(entries: Entry[]): boolean {
     const { store } = this.#state;
+    if (this.#flushingStore === store) return false;
+    const proposals = entries.map((entry) => ({ entry, record: proposalOf(entry) }));
+    const membershipChanged = proposals.some(
+      ({ entry, record }) => entry.type === "confChange" || record?.command.type === "note",
+    );
+    // Commit a store's first batch immediately: the applied index on disk is what reveals a lost log at the next start.
+    // Commit membership changes too, so that the data directory of a killed replica lists the current members.
+    const mustCommit = this.#lastStore !== store || membershipChanged;
+    if (mustCommit && this.#waitForValueFiles()) return false;
     const outcomes: ApplyOutcome[] = [];
-    let membershipChanged = false;
     try {
       store.batch(() => {
-        for (const entry of entries) {
-          const record = proposalOf(entry);
+        for (const { entry, record } of proposals) {
           const applied = store.apply(entry.index, entry.term, record?.command);
           if (entry.type === "confChange") this.#applyConfChange(entry);
-          membershipChanged ||= entry.type === "confChange" || record?.command.type === "note";
           outcomes.push({ entry, record, applied });
         }
       });
@@ -125,12 +133,30 @@ export class Applier {
     }
     this.#events.onApplied(outcomes);
     if (membershipChanged) this.#events.onMembershipChange();
-    // Commit a store's first batch immediately: the applied index on disk is what reveals a lost log at the next start.
-    // Commit membership changes too, so that the data directory of a killed replica lists the current members.
-    if (this.#lastStore !== store || membershipChanged) this.#commit();
+    if (mustCommit) this.#commit();
     else if (store.commitDue) this.#commitOnceReady();
     this.#lastStore = store;
     this.#state.checkpoint("if due");
+    return true;
+  }
+
+  /** Returns false if the next batch can be committed without blocking. Otherwise, calls `onRetry` when it can. */
+  #waitForValueFiles(): boolean {
+    const { store } = this.#state;
+    try {
+      if (store.prepareCommit()) return false;
+    } catch (error) {
+      // The commit reports a full disk.
+      if (isOutOfSpace(error)) return false;
+      throw error;
+    }
+    this.#flushingStore = store;
+    // If the flush fails, `prepareCommit` throws its error in the retry.
+    const retry = () => {
+      if (this.#flushingStore === store) this.#flushingStore = undefined;
+      if (!this.#stopped) this.#events.onRetry();
+    };
+    store.whenPrepared().then(retry, retry);
     return true;
   }
 

@@ -8,7 +8,7 @@ import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import * as v from "valibot";
 import { FatalError } from "#lib/base/errors.ts";
-import { writeFileAtomicSync } from "#lib/host/files.ts";
+import { writeFileAtomic, writeFileAtomicSync } from "#lib/host/files.ts";
 import { parseJson, validate } from "#lib/base/validate.ts";
 import { storedMemberSchema } from "./cluster-state.ts";
 
@@ -50,4 +50,9 @@ export function readReplicaIdentity(dataDir: string): ReplicaIdentity | undefine
 
 export function writeReplicaIdentity(dataDir: string, identity: ReplicaIdentity): void {
   writeFileAtomicSync(join(dataDir, "replica.json"), JSON.stringify(identity));
+}
+
+/** Like `writeReplicaIdentity`, without blocking the thread. No other write may start until this one has settled. */
+export function updateReplicaIdentity(dataDir: string, identity: ReplicaIdentity): Promise<void> {
+  return writeFileAtomic(join(dataDir, "replica.json"), JSON.stringify(identity));
 }

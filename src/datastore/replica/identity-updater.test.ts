@@ -20,7 +20,7 @@ const memberAt = (name: string, address: string): MemberRecord => ({
 });
 const own = memberAt("node1", "one:1");
 
-test("a store that a power cut rolled back does not overwrite newer peer addresses", (t) => {
+test("a store that a power cut rolled back does not overwrite newer peer addresses", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-identity-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   t.mock.timers.enable({ apis: ["setInterval"] });
@@ -30,24 +30,20 @@ test("a store that a power cut rolled back does not overwrite newer peer address
     readReplicaIdentity(dataDir)?.peers.find(({ name }) => name === "node2")?.address;
 
   let known = { members: [own, memberAt("node2", "moved:2")], asOf: 20 };
-  const startUpdater = (from: ReplicaIdentity) =>
-    startIdentityUpdater(
-      dataDir,
-      from,
-      () => known,
-      (error) => assert.fail(error),
-    );
-  const stop = startUpdater(identity);
-  t.mock.timers.tick(1000);
+  const runUpdater = async () => {
+    const stop = startIdentityUpdater(dataDir, readReplicaIdentity(dataDir)!, () => known, assert.ifError);
+    // The second poll finds the first write in progress.
+    t.mock.timers.tick(2000);
+    await stop();
+  };
+  await runUpdater();
   assert.equal(savedAddress(), "moved:2");
-  stop();
 
   known = { members: [own, memberAt("node2", "before:2")], asOf: 10 };
-  t.after(startUpdater(readReplicaIdentity(dataDir) ?? identity));
-  t.mock.timers.tick(1000);
+  await runUpdater();
   assert.equal(savedAddress(), "moved:2", "the older record is ignored");
   known = { members: [own, memberAt("node2", "again:2")], asOf: 21 };
-  t.mock.timers.tick(1000);
+  await runUpdater();
   assert.equal(savedAddress(), "again:2");
 });
 

@@ -8,7 +8,7 @@
 import { toError } from "#lib/base/errors.ts";
 import { everySecond } from "./every-second.ts";
 import type { ReplicaIdentity } from "./identity-file.ts";
-import { writeReplicaIdentity } from "./identity-file.ts";
+import { updateReplicaIdentity } from "./identity-file.ts";
 import type { MemberRecord } from "./types.ts";
 
 /** A member list, and the log index at which it was current. */
@@ -35,27 +35,39 @@ export function newestKnownMembers(
   return isSaved && asOf > (inStore?.asOf ?? -1) ? peers : inStore?.members;
 }
 
-/** Polls `getMembers` every second and saves changes. Returns a function that stops polling. */
+/**
+ * Polls `getMembers` every second and saves changes. Returns a function that stops polling, and resolves when the file
+ * is no longer being written.
+ */
 export function startIdentityUpdater(
   dataDir: string,
   identity: ReplicaIdentity,
   getMembers: () => KnownMembers,
   onError: (error: Error) => void,
-): () => void {
+): () => Promise<void> {
   let written = identity;
-  return everySecond(() => {
+  let writing: Promise<void> | undefined;
+  const save = async (next: ReplicaIdentity): Promise<void> => {
+    try {
+      await updateReplicaIdentity(dataDir, next);
+      written = next;
+    } catch (error) {
+      onError(toError(error));
+    }
+    writing = undefined;
+  };
+  const stopPolling = everySecond(() => {
+    if (writing !== undefined) return;
     const current = getMembers();
     if (!shouldSaveMembers(current, written)) return;
     const { members: peers, asOf } = current;
     if (written.replaces === undefined && JSON.stringify(peers) === JSON.stringify(written.peers)) return;
     // The cluster now lists this member, so drop the record of the former member that it replaces.
     const { replaces: _, ...rest } = identity;
-    const next = { ...rest, peers, asOf };
-    try {
-      writeReplicaIdentity(dataDir, next);
-      written = next;
-    } catch (error) {
-      onError(toError(error));
-    }
+    writing = save({ ...rest, peers, asOf });
   });
+  return async () => {
+    stopPolling();
+    await writing;
+  };
 }

@@ -24,6 +24,8 @@ import { writeFileAtomicSync } from "#lib/host/files.ts";
 import { sleep } from "#lib/async/wait.ts";
 import { parseJson } from "#lib/base/validate.ts";
 import { FileStateDirectory } from "#datastore/store/state-directory.ts";
+import { readStoredMeta } from "#datastore/store/stored-format.ts";
+import { parsePosition } from "#datastore/store/tables.ts";
 import { AddressBook } from "./peers/address-book.ts";
 import { announceAddress } from "./peers/announce-address.ts";
 import { FileDisk } from "./log/disk.ts";
@@ -76,7 +78,7 @@ export interface OpenReplica {
   stop(): Promise<void>;
 }
 
-/** How long a start waits for unresponsive peers before it assumes that the cluster has not been superseded. */
+/** How long a start waits for each response of a peer before it assumes that the cluster has not been superseded. */
 const successorQueryTimeoutMs = 1000;
 
 /** Opens the replica in the data directory. Corrupt data is moved aside and fetched again from the other members. */
@@ -213,16 +215,18 @@ async function open(
       },
       metrics: () => monitor.text(),
       async abandon() {
-        stopIdentityUpdater();
+        const identitySaved = stopIdentityUpdater();
         monitor.stop();
         opened.kill();
         await transport.close();
+        await identitySaved;
       },
       async stop() {
-        stopIdentityUpdater();
+        const identitySaved = stopIdentityUpdater();
         await opened.stop();
         monitor.stop();
         await transport.close();
+        await identitySaved;
       },
     };
   } catch (error) {
@@ -359,13 +363,11 @@ function knownMembers(dataDir: string, identity: ReplicaIdentity): MemberRecord[
 }
 
 function membersInStore(directory: string): KnownMembers | undefined {
-  if (!existsSync(join(directory, "state.db"))) return undefined;
   try {
-    const store = new FileStateDirectory(directory).open();
-    const json = store.getMeta("cluster");
-    const { index: asOf } = store.position;
-    store.close();
-    return json === undefined ? undefined : { members: parseClusterState(json).members, asOf };
+    const meta = readStoredMeta(join(directory, "state.db"));
+    const [cluster, position] = [meta.get("cluster"), meta.get("position")];
+    if (cluster === undefined || position === undefined) return undefined;
+    return { members: parseClusterState(cluster).members, asOf: parsePosition(position).index };
   } catch {
     // This store is corrupt too. The caller tries its next source.
     return undefined;

@@ -17,8 +17,8 @@ export interface Disk {
   open(name: string): DiskFile;
   rename(from: string, to: string): void;
   remove(name: string): void;
-  /** Flushes the directory, which makes file creations, renames and removals durable. */
-  flushNames(): void;
+  /** Flushes the directory, which makes all earlier file creations, renames and removals durable. */
+  flushNames(done: (error: Error | undefined) => void): void;
 }
 
 export interface DiskFile {

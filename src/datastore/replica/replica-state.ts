@@ -36,8 +36,11 @@ export class ReplicaState {
   readonly #directory: StateDirectory;
   #store: Store;
   #log: ReplicaLog | undefined;
-  /** Invariant: at most the applied index. Log compaction stops here, so a restart can replay the rest. */
-  #durableIndex: number;
+  /**
+   * Invariant: at most the applied index. Log compaction stops here, so a restart can replay the rest. It is 0 until
+   * the first checkpoint, because a killed process may have left the store's commits only in the page cache.
+   */
+  #durableIndex = 0;
   /** Whether a checkpoint of the current store is running or waiting for a retry. There is at most one. */
   #checkpointing = false;
   /** Invariant: while this is true, no entry is applied and no history is deleted. */
@@ -56,7 +59,6 @@ export class ReplicaState {
     this.#directory = directory;
     this.#events = events;
     this.#store = this.#attach(directory.open());
-    this.#durableIndex = flushIfPossible(this.#store);
     this.readMembership();
   }
 
@@ -150,6 +152,7 @@ export class ReplicaState {
     this.#checkpointing = false;
     this.#store = this.#attach(this.#directory.install(received));
     this.#durableIndex = this.#store.position.index;
+    this.checkpoint("now");
   }
 
   #attach(store: Store): Store {
@@ -168,7 +171,10 @@ export class ReplicaState {
     return this.#writesPaused;
   }
 
-  /** Starts a checkpoint unless one is running. "if due" waits for the WAL to grow; log compaction passes "now". */
+  /**
+   * Starts a checkpoint unless one is running. "if due" waits for the WAL to grow. A newly opened store needs a
+   * checkpoint "now", or its first commit blocks the thread.
+   */
   checkpoint(when: "if due" | "now"): void {
     const store = this.#store;
     if (this.#checkpointing || (when === "if due" && !store.checkpointDue)) return;
@@ -227,16 +233,6 @@ export class ReplicaState {
     if (confState !== undefined) this.#confState = parseConfState(confState);
     if (cluster !== undefined) this.#cluster = parseClusterState(cluster);
     this.#removedIds = new Set(this.#cluster?.removed.map(parseMemberId));
-  }
-}
-
-/** Flushes the store and returns the durable index. On a full disk it returns 0, which the next checkpoint corrects. */
-function flushIfPossible(store: Store): number {
-  try {
-    return store.flush();
-  } catch (error) {
-    if (!isOutOfSpace(error)) throw error;
-    return 0;
   }
 }
 

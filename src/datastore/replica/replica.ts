@@ -265,6 +265,7 @@ export class Replica {
       onFrame: (from, frame, reply) => this.#frames.receive(from, frame, reply),
       onUnreachable: (peer) => this.#onUnreachable(peer),
     });
+    this.#state.checkpoint("now");
     this.#updatePeers();
     this.#scheduleTick();
     // The only voter does not need to wait for an election timeout, because no other member can be the leader.

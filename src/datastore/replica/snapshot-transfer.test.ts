@@ -128,9 +128,9 @@ test("a receiver with a full disk keeps its store and fetches the snapshot once 
     };
     const flush = writer.flush.bind(writer);
     if (isFull && attempts % 2 === 0) writer.database.exec(`PRAGMA max_page_count = ${pages + 10}`);
-    writer.flush = () => {
+    writer.flush = async () => {
       if (isFull) throw Object.assign(new Error("database or disk is full"), { errcode: 13 });
-      flush();
+      await flush();
     };
     attempts++;
     return writer;

@@ -176,7 +176,8 @@ export class SnapshotReceiver {
       // After a crash right after the install, this marker shows that the store is legitimately ahead of the log.
       transfer.writer.setMeta("received", String(transfer.writer.position.index));
       // Do everything that needs disk space now, while the old store still exists.
-      transfer.writer.flush();
+      await transfer.writer.flush();
+      if (this.#current !== transfer) return "superseded";
       this.#current = undefined;
       this.#complete = transfer;
       return "complete";

@@ -207,12 +207,61 @@ for (const seed of [1, 2, 3]) {
   });
 }
 
+test("a power cut during the first checkpoints of a reopened store loses no durable data", async () => {
+  const disk = new LossyDisk("reopened", 4);
+  const path = join(disk.path, "state.db");
+  const closed = new Store(path);
+  putSome(closed, 5);
+  closed.close();
+  disk.settle();
+  const database = openDatabase(path);
+  const store = new Store(path, { database });
+  const expected = new Expected();
+  expected.record(store);
+  const checkpointer = new Checkpointer(path, database, () => undefined, undefined, disk.open);
+  let durableIndex = 5;
+  disk.beforeFlush = () => {
+    for (let round = 0; round < 5; round++) checkCopy(disk.afterPowerCut(), durableIndex, expected);
+  };
+  for (let round = 0; round < 3; round++) {
+    const onDurable = () => (durableIndex = store.position.index);
+    await checkpointer.run({ onDurable, onPauseWrites: () => undefined });
+    putSome(store, 1);
+    expected.record(store);
+  }
+  assert.equal(durableIndex, 7);
+  checkpointer.close();
+  database.close();
+  checkpointer.release();
+});
+
+test("a checkpoint on a full disk leaves SQLite's flushes turned on", async () => {
+  const path = join(directory, "full.db");
+  const database = openDatabase(path);
+  const checkpointer = new Checkpointer(path, database, () => undefined);
+  database.exec(`
+    CREATE TABLE filler (bytes);
+    CREATE TRIGGER fill BEFORE INSERT ON meta BEGIN INSERT INTO filler VALUES (zeroblob(100000)); END;
+    PRAGMA max_page_count = 1`);
+  await checkpointer.run({ onDurable: () => undefined, onPauseWrites: () => undefined });
+  assert.equal(
+    database.prepare("SELECT count(*) AS count FROM meta").get()?.["count"],
+    0,
+    "the write failed",
+  );
+  assert.equal(database.prepare("PRAGMA synchronous").get()?.["synchronous"], 1);
+  checkpointer.close();
+  database.close();
+  checkpointer.release();
+});
+
 test("a checkpoint runs alongside writes, and a snapshot reader only delays the WAL truncation", async () => {
   const path = join(directory, "reader.db");
   const database = openDatabase(path);
   const store = new Store(path, { database });
   const limits = { walBytes: 100_000, largeWalBytes: 0, restBytes: 1 << 20, maxWalBytes: 10 << 20 };
   const checkpointer = new Checkpointer(path, database, () => undefined, limits);
+  await checkpointer.run({ onDurable: () => undefined, onPauseWrites: () => undefined });
   putSome(store, 60);
   const reader = new SnapshotReader(store);
   const readAt = reader.position.index;

@@ -10,11 +10,16 @@
  * 2. Flush the WAL, copy up to M, and flush the database file. Only then end the read transaction.
  * 3. If little was written in the meantime, pause writes, repeat this for the rest, then truncate and flush the WAL.
  *    Otherwise, the next checkpoint continues from M.
+ *
+ * The first checkpoint also starts the WAL, which SQLite would do with two synchronous flushes in the first commit.
  */
 
 import { closeSync, constants, fdatasync, fstatSync, openSync } from "node:fs";
+import { dirname } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { assert } from "#lib/base/assert.ts";
+import { flushPath } from "#lib/host/flush.ts";
+import { isOutOfSpace } from "./tables.ts";
 
 export interface CheckpointEvents {
   /** Called once everything that was committed before `run` is durable. */
@@ -64,6 +69,8 @@ export class Checkpointer {
    */
   #files: { wal: FlushedFile; database: FlushedFile } | undefined;
   #reader: DatabaseSync | undefined;
+  /** Whether the WAL's name and header are durable. */
+  #started = false;
   #running = false;
   #closed = false;
 
@@ -105,7 +112,7 @@ export class Checkpointer {
     assert(!this.#running, "checkpoints must not overlap");
     this.#running = true;
     try {
-      await this.#checkpoint(events);
+      await (this.#started ? this.#checkpoint(events) : this.#startWal(events));
     } finally {
       this.#running = false;
       if (this.#closed) this.#closeFiles();
@@ -122,6 +129,23 @@ export class Checkpointer {
   /** Must be called after SQLite has closed the database. */
   release(): void {
     if (!this.#running) this.#closeFiles();
+  }
+
+  async #startWal(events: CheckpointEvents): Promise<void> {
+    events.onPauseWrites(true);
+    try {
+      try {
+        this.#withoutFlushes(incrementWalGeneration);
+      } catch (error) {
+        // If the WAL still has no header, SQLite flushes it with the first commit that succeeds.
+        if (!isOutOfSpace(error)) throw error;
+      }
+      await Promise.all([this.#openFiles().wal.flush(), flushPath(dirname(this.#path))]);
+      this.#started = true;
+      if (!this.#closed) events.onDurable();
+    } finally {
+      events.onPauseWrites(false);
+    }
   }
 
   async #checkpoint(events: CheckpointEvents): Promise<void> {
@@ -181,9 +205,13 @@ export class Checkpointer {
   #withoutFlushes(...statements: string[]): void {
     // This commit is not flushed, but the read transaction keeps SQLite from copying it.
     this.#commit();
-    this.#database.exec(
-      ["PRAGMA synchronous = OFF", ...statements, "PRAGMA synchronous = NORMAL"].join("; "),
-    );
+    const restore = "PRAGMA synchronous = NORMAL";
+    try {
+      this.#database.exec(["PRAGMA synchronous = OFF", ...statements, restore].join("; "));
+    } catch (error) {
+      this.#database.exec(restore);
+      throw error;
+    }
   }
 
   #beginRead(): void {

@@ -6,6 +6,7 @@
 
 import { DatabaseSync } from "node:sqlite";
 import { crc32 } from "node:zlib";
+import { flushPath, flushPathSync } from "#lib/host/flush.ts";
 import { ByteReader, ByteWriter, MalformedError } from "./bytes.ts";
 import { checkFormat, supportedFormats } from "./format.ts";
 import { rowChecksum } from "./row-checksum.ts";
@@ -93,13 +94,17 @@ export class SnapshotReader {
   }
 }
 
-/** Writes the chunks of a snapshot, in order, to a new database. */
+/** Writes the chunks of a snapshot, in order, to a new database. Only `flush` and `flushSync` wait for the disk. */
 export class SnapshotWriter {
   readonly database: DatabaseSync;
   readonly #statements: Statements;
+  /** Undefined if the database is in memory. */
+  readonly #path: string | undefined;
+  #isFlushed = false;
 
   constructor(path: string) {
-    this.database = openDatabase(path);
+    this.#path = path === ":memory:" ? undefined : path;
+    this.database = openDatabase(path, "OFF");
     this.#statements = prepareStatements(this.database);
   }
 
@@ -129,9 +134,22 @@ export class SnapshotWriter {
     this.#statements.setMeta.run(name, value);
   }
 
-  /** Durably checkpoints the WAL into the database file. Throws an SQLite error if the disk is full. */
-  flush(): void {
-    this.database.exec("PRAGMA synchronous = FULL; PRAGMA wal_checkpoint(TRUNCATE)");
+  /** Makes the database file complete and durable. Nothing may be written afterwards. Rejects if the disk is full. */
+  async flush(): Promise<void> {
+    this.#copyWal();
+    if (this.#path !== undefined) await flushPath(this.#path);
+    this.#isFlushed = true;
+  }
+
+  /** Like `flush`. Does nothing if `flush` has succeeded. */
+  flushSync(): void {
+    if (this.#isFlushed) return;
+    this.#copyWal();
+    if (this.#path !== undefined) flushPathSync(this.#path);
+  }
+
+  #copyWal(): void {
+    this.database.exec("PRAGMA wal_checkpoint(TRUNCATE)");
   }
 
   close(): void {

@@ -50,7 +50,7 @@ export class FileStateDirectory implements StateDirectory {
   }
 
   install(received: SnapshotWriter): Store {
-    received.flush();
+    received.flushSync();
     received.close();
     // Remove the old WAL first, or SQLite would apply it to the new database file.
     rmSync(join(this.#directory, "state.db-wal"), { force: true });

@@ -237,6 +237,11 @@ export class Store implements TransactionState, WatchHistory {
     return this.#values?.prepare() !== false;
   }
 
+  /** Resolves once `prepareCommit` returns true. Rejects if it throws. May never settle if the store is closed. */
+  async whenPrepared(): Promise<void> {
+    await this.#values?.prepared();
+  }
+
   /** Commits the applied entries to SQLite. Throws if the disk is full, which loses nothing and can be retried. */
   commit(): void {
     assert(!this.#inBatch, "commit must not be called within a batch");
@@ -445,13 +450,12 @@ export class Store implements TransactionState, WatchHistory {
    */
   compactStep(limit: number): void {
     if (!this.compactionPending) return;
-    const isHistory = this.#position.compactCursor >= 0;
     this.batch(() => {
-      if (isHistory) this.#removeCompacted(limit);
+      if (this.#position.compactCursor >= 0) this.#removeCompacted(limit);
       else this.#values?.defragmentStep();
     });
-    // Defragmenting appends to the value files, which accept new values only after a pending commit.
-    if (!isHistory || this.prepareCommit()) this.commit();
+    // While the value files are being flushed, defragmenting pauses, and a later step commits.
+    if (this.prepareCommit()) this.commit();
   }
 
   #removeCompacted(limit: number): void {

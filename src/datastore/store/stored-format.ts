@@ -1,15 +1,33 @@
-/** Reads the storage format version that a Trivet release must support to open a datastore's SQLite database. */
+/**
+ * Reads metadata from a datastore's SQLite database without opening it as a store. The connection is read-only, so
+ * closing it neither checkpoints nor flushes.
+ */
 import { existsSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 
-/** Returns undefined if the file does not exist. The database may be in use. */
+/**
+ * Returns the format that a release must support to open the database, or undefined if the file does not exist. The
+ * database may be in use.
+ */
 export function readStoredFormat(path: string): number | undefined {
-  if (!existsSync(path)) return undefined;
-  const database = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
-  try {
+  return readStored(path, (database) => {
     const clusterFormat = database.prepare("SELECT value FROM meta WHERE name = 'format'").get()?.["value"];
     const schemaFormat = database.prepare("PRAGMA user_version").get()?.["user_version"];
     return Math.max(Number(clusterFormat ?? 1), Number(schemaFormat));
+  });
+}
+
+/** Returns the `meta` table, which is empty if the file does not exist. */
+export function readStoredMeta(path: string): Map<string, string> {
+  const rows = readStored(path, (database) => database.prepare("SELECT name, value FROM meta").all()) ?? [];
+  return new Map(rows.map(({ name, value }) => [String(name), String(value)]));
+}
+
+function readStored<T>(path: string, read: (database: DatabaseSync) => T): T | undefined {
+  if (!existsSync(path)) return undefined;
+  const database = new DatabaseSync(path, { readOnly: true, timeout: 5_000 });
+  try {
+    return read(database);
   } finally {
     database.close();
   }

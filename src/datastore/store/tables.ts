@@ -42,14 +42,17 @@ export type HistoryRow = {
 
 /**
  * Opens the database in WAL mode with synchronous=NORMAL, which flushes only at checkpoints. After a power cut the
- * database may be out of date but is never inconsistent, and the Raft log brings it up to date.
+ * database may be out of date but is never inconsistent, and the Raft log brings it up to date. With "OFF", it is
+ * unusable after a power cut, unless the caller has flushed it.
  */
-export function openDatabase(path: string): DatabaseSync {
+export function openDatabase(path: string, synchronous: "NORMAL" | "OFF" = "NORMAL"): DatabaseSync {
   const database = new DatabaseSync(path);
+  // Creating the file flushes too.
+  if (synchronous === "OFF") database.exec("PRAGMA synchronous = OFF");
   checkSchemaVersion(database, path);
   database.exec(`
     PRAGMA journal_mode = WAL;
-    PRAGMA synchronous = NORMAL;
+    PRAGMA synchronous = ${synchronous};
     PRAGMA wal_autocheckpoint = 0;
     PRAGMA journal_size_limit = 67108864;
     PRAGMA cache_size = -8192;

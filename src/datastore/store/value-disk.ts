@@ -14,9 +14,10 @@ import {
   rmSync,
   writevSync,
 } from "node:fs";
-import { join } from "node:path";
-import { flushPathSync } from "#lib/host/flush.ts";
-import { hasCode } from "#lib/base/errors.ts";
+import { dirname, join } from "node:path";
+import { promisify } from "node:util";
+import { flushPath, flushPathSync } from "#lib/host/flush.ts";
+import { hasCode, toError } from "#lib/base/errors.ts";
 import type { ValueDisk } from "./value-files.ts";
 
 /** The maximum number of buffers in one writev call (IOV_MAX). */
@@ -32,6 +33,8 @@ export class FileValueDisk implements ValueDisk {
   readonly minValueBytes = 256;
   readonly #directory: string;
   readonly #open = new Map<number, number>();
+  /** The files whose directory entries are not durable yet. A flush of such a file includes its directories. */
+  readonly #created = new Set<number>();
   #flushing = false;
   #closed = false;
 
@@ -54,7 +57,11 @@ export class FileValueDisk implements ValueDisk {
   }
 
   flushNow(files: readonly number[]): void {
-    for (const file of files) fdatasyncSync(this.#open.get(file) ?? this.#openOrCreate(file));
+    for (const file of files) {
+      fdatasyncSync(this.#open.get(file) ?? this.#openOrCreate(file));
+      for (const directory of this.#changedDirectories(file)) flushPathSync(directory);
+      this.#created.delete(file);
+    }
   }
 
   flush(files: readonly number[], done: (error?: Error) => void): void {
@@ -66,14 +73,10 @@ export class FileValueDisk implements ValueDisk {
       else done();
       return;
     }
-    fdatasync(this.#open.get(file) ?? this.#openOrCreate(file), (error) => {
-      if (error === null || this.#closed) {
-        this.flush(rest, done);
-        return;
-      }
-      this.#flushing = false;
-      done(error);
-    });
+    this.#flushFile(file).then(
+      () => this.flush(rest, done),
+      (error: unknown) => this.flush([], () => done(toError(error))),
+    );
   }
 
   list(): number[] {
@@ -103,14 +106,23 @@ export class FileValueDisk implements ValueDisk {
     this.#open.clear();
   }
 
-  /** A new file's directory entry is flushed before any of its content can be reported as durable. */
+  async #flushFile(file: number): Promise<void> {
+    await promisify(fdatasync)(this.#open.get(file) ?? this.#openOrCreate(file));
+    for (const directory of this.#changedDirectories(file)) await flushPath(directory);
+    this.#created.delete(file);
+  }
+
+  #changedDirectories(file: number): string[] {
+    return this.#created.has(file) ? [this.#directory, dirname(this.#directory)] : [];
+  }
+
   #openOrCreate(file: number): number {
     const found = this.#openExisting(file);
     if (found !== undefined) return found;
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
     const descriptor = openSync(this.#pathOf(file), "w+", 0o600);
     this.#open.set(file, descriptor);
-    for (const directory of [this.#directory, join(this.#directory, "..")]) flushPathSync(directory);
+    this.#created.add(file);
     return descriptor;
   }
 

@@ -39,10 +39,13 @@ function put(store: Store, key: string): void {
   store.batch(() => store.apply(store.position.index + 1, 1, { type: "transact", timeMs: 0, transaction }));
 }
 
-function compact(store: Store): void {
+async function compact(store: Store): Promise<void> {
   const { revision } = store;
   store.batch(() => store.apply(store.position.index + 1, 1, { type: "compact", timeMs: 0, revision }));
-  while (store.compactionPending) store.compactStep(5);
+  while (store.compactionPending) {
+    store.compactStep(5);
+    await store.whenPrepared();
+  }
 }
 
 /** Asserts that every value in the retained history matches its revision. */
@@ -65,7 +68,7 @@ test("deletes files without live values and defragments sparse files", async () 
   const before = disk.list().length;
   assert.ok(before > 10, `${before} files`);
   check(store);
-  compact(store);
+  await compact(store);
   check(store);
   await checkpoint(store);
   // 17 values of about 250 bytes remain, in 4 KiB files that are at least half live.
@@ -79,7 +82,7 @@ test("a snapshot reader can read its values after they are compacted", async () 
   for (let at = 0; at < 60; at++) put(store, `k${at % 9}`);
   const reader = new SnapshotReader(store);
   for (let at = 0; at < 60; at++) put(store, `k${at % 9}`);
-  compact(store);
+  await compact(store);
   await checkpoint(store);
   const files = disk.list().length;
   let chunks = 0;
@@ -110,7 +113,7 @@ for (const seed of [1, 2, 3, 4, 5]) {
       put(store, `k${step % 13}`);
       if (chance(0.2) && store.prepareCommit()) store.commit();
       if (chance(0.1)) store.commit();
-      if (chance(0.02)) compact(store);
+      if (chance(0.02)) await compact(store);
       if (chance(0.1)) {
         const done = checkpoint(store);
         if (chance(0.5)) await done;

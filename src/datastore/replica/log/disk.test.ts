@@ -52,7 +52,6 @@ test("flushes the parent directory once when it creates the log directory", (t) 
   const disk = new FileDisk(log);
   assert.deepEqual(flushed, [directory]);
   disk.open("a").close();
-  disk.flushNames();
   assert.deepEqual(new FileDisk(log).list(), ["a"]);
-  assert.deepEqual(flushed, [directory, log]);
+  assert.deepEqual(flushed, [directory]);
 });

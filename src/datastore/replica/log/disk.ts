@@ -6,7 +6,7 @@
 
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
-import { flushPathSync } from "#lib/host/flush.ts";
+import { flushPath, flushPathSync } from "#lib/host/flush.ts";
 import { toError } from "#lib/base/errors.ts";
 import type { Disk, DiskFile } from "../ports.ts";
 
@@ -41,8 +41,11 @@ export class FileDisk implements Disk {
     fs.rmSync(join(this.#directory, name), { force: true });
   }
 
-  flushNames(): void {
-    flushPathSync(this.#directory);
+  flushNames(done: (error: Error | undefined) => void): void {
+    flushPath(this.#directory).then(
+      () => done(undefined),
+      (error: unknown) => done(toError(error)),
+    );
   }
 }
 

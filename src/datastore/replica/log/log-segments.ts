@@ -18,6 +18,12 @@ export interface ClosedSegment extends Segment {
 
 export type NewRecord = Pick<LogRecord, "type" | "payload">;
 
+interface NextSegment {
+  number: number;
+  name: string;
+  file: DiskFile;
+}
+
 const spareName = "spare";
 
 export class LogSegments {
@@ -27,6 +33,8 @@ export class LogSegments {
   #segments: Segment[];
   /** The file of the last segment. Invariant: its name is durable before any record is written to it. */
   #file: DiskFile | undefined;
+  /** The file that `prepare` has created for the next `append`. It has no header yet, so recovery removes it. */
+  #next: NextSegment | undefined;
   /** The offset of the next record in `#file`. Always a multiple of 8. */
   #position: number;
   /** The running checksum over all records before `#position`, across segments. */
@@ -71,14 +79,40 @@ export class LogSegments {
   }
 
   /**
-   * Writes a batch, which becomes durable atomically with the next flush. A new segment starts with `state`, so that it
-   * does not depend on older segments. If the disk throws, the log's content is unchanged.
+   * Returns true if the batch can be appended now. Otherwise, starts a segment in a recycled or new file, and the batch
+   * must be appended after `done`. If the disk throws, the log's content is unchanged.
+   */
+  prepare(
+    records: readonly NewRecord[],
+    state: Uint8Array,
+    done: (error: Error | undefined) => void,
+  ): boolean {
+    const size = sizeOf(records);
+    const fits = this.#file !== undefined && this.#position + size <= this.#file.sizeBytes;
+    if (fits && this.#segmentFormat === this.format) return true;
+    const disk = this.#disk;
+    const number = (this.#segments.at(-1)?.number ?? 0) + 1;
+    const name = segmentName(number);
+    const requiredBytes = segmentHeaderBytes + recordBytes(state.length) + size;
+    const reused = disk.list().includes(spareName) && requiredBytes <= this.#segmentBytes;
+    if (reused) disk.rename(spareName, name);
+    const next = { number, name, file: disk.open(name) };
+    this.#next = next;
+    if (!reused)
+      this.#discardNextOnError(next, () => allocate(next.file, Math.max(this.#segmentBytes, requiredBytes)));
+    // Flush the name before writing. If a power cut undoes the rename, the file must still have its old content.
+    disk.flushNames(done);
+    return false;
+  }
+
+  /**
+   * Writes a prepared batch, which becomes durable atomically with the next flush. A new segment starts with `state`,
+   * so that it does not depend on older segments. If the disk throws, the log's content is unchanged.
    */
   append(records: readonly NewRecord[], state: Uint8Array, lastIndex: number): void {
-    let size = 0;
-    for (const { payload } of records) size += recordBytes(payload.length);
-    const isFull = this.#file === undefined || this.#position + size > this.#file.sizeBytes;
-    if (isFull || this.#segmentFormat !== this.format) this.#startSegment(state, size);
+    const size = sizeOf(records);
+    const next = this.#next;
+    if (next !== undefined) this.#discardNextOnError(next, () => this.#startSegment(next, state));
     const segment = this.#segments.at(-1) as Segment;
     const buffer = Buffer.alloc(size);
     let at = 0;
@@ -116,38 +150,41 @@ export class LogSegments {
 
   close(): void {
     this.#file?.close();
+    this.#next?.file.close();
   }
 
-  /** Starts a segment in a recycled or new file. */
-  #startSegment(state: Uint8Array, neededBytes: number): void {
-    const disk = this.#disk;
-    const number = (this.#segments.at(-1)?.number ?? 0) + 1;
-    const name = segmentName(number);
-    const requiredBytes = segmentHeaderBytes + recordBytes(state.length) + neededBytes;
-    const reused = disk.list().includes(spareName) && requiredBytes <= this.#segmentBytes;
-    if (reused) disk.rename(spareName, name);
-    const file = disk.open(name);
+  /** Writes the header of the next segment, and continues in its file. */
+  #startSegment({ number, name, file }: NextSegment, state: Uint8Array): void {
+    const header = Buffer.alloc(segmentHeaderBytes + recordBytes(state.length));
+    header.set(encodeSegmentHeader({ number, format: this.format, chain: this.#chain }));
+    const record: LogRecord = { type: "state", payload: state, batch: this.#batch + 1, endsBatch: false };
+    const chain = encodeRecord(header, segmentHeaderBytes, record, number, this.#chain);
+    file.write(0, header);
+    this.#file?.close();
+    this.#file = file;
+    this.#next = undefined;
+    this.#segmentFormat = this.format;
+    this.#position = header.length;
+    this.#segments.push({ number, name, chain: this.#chain, lastIndex: 0 });
+    this.#chain = chain;
+  }
+
+  #discardNextOnError({ name, file }: NextSegment, work: () => void): void {
     try {
-      if (!reused) allocate(file, Math.max(this.#segmentBytes, requiredBytes));
-      // Flush the name before writing. If a power cut undoes the rename, the file must still have its old content.
-      disk.flushNames();
-      const header = Buffer.alloc(segmentHeaderBytes + recordBytes(state.length));
-      header.set(encodeSegmentHeader({ number, format: this.format, chain: this.#chain }));
-      const record: LogRecord = { type: "state", payload: state, batch: this.#batch + 1, endsBatch: false };
-      const chain = encodeRecord(header, segmentHeaderBytes, record, number, this.#chain);
-      file.write(0, header);
-      this.#file?.close();
-      this.#file = file;
-      this.#segmentFormat = this.format;
-      this.#position = header.length;
-      this.#segments.push({ number, name, chain: this.#chain, lastIndex: 0 });
-      this.#chain = chain;
+      work();
     } catch (error) {
+      this.#next = undefined;
       file.close();
-      disk.remove(name);
+      this.#disk.remove(name);
       throw error;
     }
   }
+}
+
+function sizeOf(records: readonly NewRecord[]): number {
+  let sizeBytes = 0;
+  for (const { payload } of records) sizeBytes += recordBytes(payload.length);
+  return sizeBytes;
 }
 
 /** Fills a file with zeros. This detects a full disk early, and later flushes do not need to allocate blocks. */

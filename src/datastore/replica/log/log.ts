@@ -226,14 +226,30 @@ export class ReplicaLog {
         for (const write of writes) write.done();
         continue;
       }
+      this.#writeBatch(writes, records);
+    }
+  }
+
+  #writeBatch(writes: LogWrite[], records: NewRecord[]): void {
+    const state = statePayload(this.#state, false);
+    const append = () => {
       try {
-        this.#segments.append(records, statePayload(this.#state, false), newestIndex(writes));
+        this.#segments.append(records, state, newestIndex(writes));
       } catch (error) {
         this.#onWriteError(error, writes);
         return;
       }
       this.#flush(writes);
+    };
+    try {
+      this.#flushing = !this.#segments.prepare(records, state, (error) => {
+        if (this.#endFlush(error)) append();
+      });
+    } catch (error) {
+      this.#onWriteError(error, writes);
+      return;
     }
+    if (!this.#flushing) append();
   }
 
   #flush(writes: LogWrite[]): void {
@@ -301,18 +317,18 @@ export class ReplicaLog {
     });
   }
 
-  #onFlushed(writes: LogWrite[], error: Error | undefined): void {
+  /** Returns false if the log has stopped. */
+  #endFlush(error: Error | undefined): boolean {
     assert(this.#flushing, "a flush must complete only once");
     this.#flushing = false;
-    if (this.#stopped) {
-      this.#segments.close();
-      return;
-    }
+    if (this.#stopped) this.#segments.close();
     // After a failed flush, the kernel may have dropped the data, so a retry cannot be trusted.
-    if (error !== undefined) {
-      this.#fail(error);
-      return;
-    }
+    else if (error !== undefined) this.#fail(error);
+    return !this.#stopped;
+  }
+
+  #onFlushed(writes: LogWrite[], error: Error | undefined): void {
+    if (!this.#endFlush(error)) return;
     for (const write of writes) this.#updateMemory(write);
     // The next flush starts before the callbacks run, so that the disk does not wait for them.
     this.#writeNextBatch();

@@ -64,8 +64,14 @@ export class MemoryDisk implements Disk {
     this.files.delete(name);
   }
 
-  flushNames(): void {
-    this.#durableNames = new Map(this.files);
+  flushNames(done: (error: Error | undefined) => void): void {
+    const names = new Map(this.files);
+    const finish = () => {
+      this.#durableNames = names;
+      done(undefined);
+    };
+    if (this.pendingFlushes === undefined) queueMicrotask(finish);
+    else this.pendingFlushes.push(finish);
   }
 
   /** Reverts to the flushed file names. Unflushed file content is either all lost or all written back. */

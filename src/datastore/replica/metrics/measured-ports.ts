@@ -30,7 +30,7 @@ function measuredDisk(disk: Disk, meter: ReplicaMeter, clock: Clock, logger: Log
     open: (name) => measuredFile(disk.open(name), meter, clock, logger),
     rename: (from, to) => disk.rename(from, to),
     remove: (name) => disk.remove(name),
-    flushNames: () => disk.flushNames(),
+    flushNames: (done) => disk.flushNames(done),
   };
 }
 
