@@ -9,7 +9,7 @@ import { encode, readStored } from "#cluster/state/stored-json.ts";
 import { assert } from "#lib/base/assert.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import { createAuthority } from "./certificates.ts";
-import { writeFileAtomicSync } from "#lib/host/files.ts";
+import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import { ensureLeaf, keyAndCertificateSchema } from "./pki.ts";
 import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 
@@ -38,7 +38,9 @@ export async function ensureEtcdPki(
     ensureLeaf(join(directory, name), authority, { commonName, hosts: names, usages }, nowMs);
   const server = await leaf("server", "trivet-etcd", hosts, ["server", "client"]);
   await leaf("client", "trivet-etcd-client", [], ["client"]);
-  writeFileAtomicSync(join(directory, "ca.crt"), authority.certificate);
+  const authorityPath = join(directory, "ca.crt");
+  if (readIfExists(authorityPath) !== authority.certificate)
+    writeFileAtomicSync(authorityPath, authority.certificate);
   return { authorityCertificate: authority.certificate, server };
 }
 
