@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
 import { after, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import { FatalError } from "#lib/base/errors.ts";
 import { supportedFormats } from "./format.ts";
 import { MemoryValueDisk } from "./memory-value-disk.ts";
@@ -44,7 +45,7 @@ async function compact(store: Store): Promise<void> {
   store.batch(() => store.apply(store.position.index + 1, 1, { type: "compact", timeMs: 0, revision }));
   while (store.compactionPending) {
     store.compactStep(5);
-    await store.whenPrepared();
+    await setImmediate();
   }
 }
 

@@ -120,6 +120,25 @@ test("overwritten entries stay removed after a restart", async () => {
   assert.equal(reopened.term(2), 2);
 });
 
+test("a new segment stays empty until its name is durable, and later writes wait behind it", () => {
+  const disk = new MemoryDisk();
+  disk.pendingFlushes = [];
+  const { log } = open(disk);
+  const done: number[] = [];
+  for (const index of [1, 2]) log.write({ entries: [entry(index)], done: () => done.push(index) });
+  assert.deepEqual(
+    [...disk.files.values()].map(({ bytes }) => bytes.some(Boolean)),
+    [false],
+  );
+  for (const expected of [[], [1], [1, 2]]) {
+    assert.equal(disk.pendingFlushes.length, 1);
+    disk.pendingFlushes.shift()?.();
+    assert.deepEqual(done, expected);
+  }
+  disk.powerCut();
+  assert.equal(open(disk).log.lastIndex, 2);
+});
+
 test("writes that arrive during a flush share the next flush", async () => {
   const disk = new MemoryDisk();
   const { log } = open(disk, 1 << 20);
