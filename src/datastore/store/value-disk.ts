@@ -15,9 +15,9 @@ import {
   writevSync,
 } from "node:fs";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
+import { callbackify, promisify } from "node:util";
 import { flushPath, flushPathSync } from "#lib/host/flush.ts";
-import { hasCode, toError } from "#lib/base/errors.ts";
+import { hasCode } from "#lib/base/errors.ts";
 import type { ValueDisk } from "./value-files.ts";
 
 /** The maximum number of buffers in one writev call (IOV_MAX). */
@@ -73,10 +73,14 @@ export class FileValueDisk implements ValueDisk {
       else done();
       return;
     }
-    this.#flushFile(file).then(
-      () => this.flush(rest, done),
-      (error: unknown) => this.flush([], () => done(toError(error))),
-    );
+    callbackify(() => this.#flushFile(file))((error) => {
+      if (error === null || this.#closed) {
+        this.flush(rest, done);
+        return;
+      }
+      this.#flushing = false;
+      done(error);
+    });
   }
 
   list(): number[] {

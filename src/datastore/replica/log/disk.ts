@@ -6,6 +6,7 @@
 
 import * as fs from "node:fs";
 import { dirname, join } from "node:path";
+import { callbackify } from "node:util";
 import { flushPath, flushPathSync } from "#lib/host/flush.ts";
 import { toError } from "#lib/base/errors.ts";
 import type { Disk, DiskFile } from "../ports.ts";
@@ -42,10 +43,7 @@ export class FileDisk implements Disk {
   }
 
   flushNames(done: (error: Error | undefined) => void): void {
-    flushPath(this.#directory).then(
-      () => done(undefined),
-      (error: unknown) => done(toError(error)),
-    );
+    callbackify(flushPath)(this.#directory, (error) => done(error ?? undefined));
   }
 }
 
