@@ -54,9 +54,9 @@ const replica = await step("start after a kill", () => start("killed"));
 const dataDir = join(directory, "killed");
 
 await step("new log segments and value files", async () => {
-  for (let index = 0; index < 200; index++)
+  // A value file is as large as two log segments.
+  for (let index = 0; readdirSync(join(dataDir, "state.db-values")).length < 2; index++)
     await put(replica, index % 10 === 0 ? `kept${index}` : "often", 100_000);
-  await until(() => readdirSync(join(dataDir, "state.db-values")).length > 1, "a second value file");
 });
 await step("defragmentation", async () => {
   await replica.backend.compact(await replica.backend.readRevision());
