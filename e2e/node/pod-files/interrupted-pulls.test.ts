@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, mkdtemp, writeFile } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, statfs, writeFile } from "node:fs/promises";
 import type { ServerResponse } from "node:http";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -15,10 +15,11 @@ import { startContainerd } from "#node/kubelet/containerd.ts";
 import { sha256, tar } from "#node/kubelet/images/docker-archive.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";
 import { hostArchitecture, pauseImageName } from "#node/kubelet/images/images.ts";
+import { discardInterruptedPulls, PullLease } from "#node/kubelet/pulls/pull-lease.ts";
 import { ResumablePulls } from "#node/kubelet/pulls/resumable-pulls.ts";
 import { newerRuntimeDirectories } from "../../../scripts/test-programs/newer-runtimes.ts";
 import { missingContainers, quiet } from "../../harness/containers.ts";
-import { skipUnlessSlow } from "../../harness/harness.ts";
+import { must, skipUnlessSlow } from "../../harness/harness.ts";
 import { startRegistry } from "./registry.ts";
 
 const mebibyte = 2 ** 20;
@@ -38,6 +39,8 @@ function defineTests(binary: { containerdPath?: string }): void {
 
   before(async () => {
     dir = stack.adopt(await mkdtemp("/tmp/trivet-pulls-"), removeTree);
+    await must("mount", ["-t", "tmpfs", "-o", "size=192m", "tmpfs", dir]);
+    stack.defer(async () => void (await must("umount", ["--lazy", dir])));
     const settings = { dir, sandboxImage: pauseImageName, cniConfDir: join(dir, "cni"), ...binary };
     const containerd = stack.adopt(await startContainerd({ ...settings, logger: quiet }), (each) =>
       each.stop(),
@@ -52,6 +55,7 @@ function defineTests(binary: { containerdPath?: string }): void {
     await pull.skipTimeUntil(/no progress for 1m30s, resuming/);
     assert.ok(pull.reports.includes("2.0 MiB of 4.0 MiB (49%)"), pull.reports.join());
     assert.equal((await pull.nextDownload()).offset, 2 * mebibyte);
+    await discardInterruptedPulls(store.socket);
     await pull.skipTimeUntil(/failed/);
     await failure;
     assert.equal(await pull.complete(), 2 * mebibyte);
@@ -72,6 +76,18 @@ function defineTests(binary: { containerdPath?: string }): void {
     assert.equal(await pull.complete(), 2 * mebibyte);
   });
 
+  test("a layer is completed from a registry that ignores Range requests", async () => {
+    const pull = await startHalfPull(stack, dir, store, "ignores ranges");
+    await pull.cancel();
+    assert.equal(await pull.complete(), 0);
+  });
+
+  test("a layer is continued at the target of a redirect", async () => {
+    const pull = await startHalfPull(stack, dir, store, "redirects");
+    await pull.cancel();
+    assert.equal(await pull.complete(), 2 * mebibyte);
+  });
+
   test("a corrupt layer is not kept", async () => {
     const pull = await startHalfPull(stack, dir, store);
     await pull.cancel();
@@ -84,17 +100,38 @@ function defineTests(binary: { containerdPath?: string }): void {
 
   test("freeing space discards the data of interrupted pulls, but not of running ones", async () => {
     const pull = await startHalfPull(stack, dir, store);
-    await store.discardPartialPulls();
+    await discardInterruptedPulls(store.socket);
     await pull.cancel();
     assert.equal((await store.ingests()).length, 1);
-    await store.discardPartialPulls();
+    await discardInterruptedPulls(store.socket);
+    assert.deepEqual(await store.ingests(), []);
+  });
+
+  test("freeing space removes the lease of an attempt that could not clean up", async () => {
+    {
+      using lease = new PullLease(store.socket, "app:1");
+      await lease.create();
+    }
+    await discardInterruptedPulls(store.socket);
+    assert.deepEqual(await store.temporaryLeases(), []);
+  });
+
+  test("the data of a pull that fills the disk is not kept", async (t) => {
+    const pull = await startHalfPull(stack, dir, store);
+    const { bavail, bsize } = await statfs(dir);
+    t.after(() => rm(join(dir, "filler")));
+    await writeFile(join(dir, "filler"), Buffer.alloc(bavail * bsize - mebibyte));
+    pull.download.response.end(pull.download.rest.subarray(2 * mebibyte));
+    await assert.rejects(pull.result, /no space left on device/);
     assert.deepEqual(await store.ingests(), []);
   });
 }
 
+type Quirk = "ignores ranges" | "redirects";
+
 /** Starts to pull a new image, and resolves when half of its layer has arrived. Time passes only on request. */
-async function startHalfPull(stack: AsyncDisposableStack, dir: string, store: ImageStore) {
-  const { image, nextDownload } = await serveImage(stack, dir);
+async function startHalfPull(stack: AsyncDisposableStack, dir: string, store: ImageStore, quirk?: Quirk) {
+  const { image, nextDownload } = await serveImage(stack, dir, quirk);
   let [nowMs, stepMs] = [0, 0];
   const clock: Clock = {
     ...systemClock,
@@ -145,7 +182,7 @@ async function startHalfPull(stack: AsyncDisposableStack, dir: string, store: Im
 }
 
 /** Serves an image with one layer of 4 MiB. The caller sends the layer's bytes. */
-async function serveImage(stack: AsyncDisposableStack, dir: string) {
+async function serveImage(stack: AsyncDisposableStack, dir: string, quirk?: Quirk) {
   const layer = await tar([{ type: "file", path: "data", data: randomBytes(4 * mebibyte) }]);
   const rootfs = { type: "layers", diff_ids: [`sha256:${sha256(layer)}`] };
   const archive = tar([
@@ -158,10 +195,18 @@ async function serveImage(stack: AsyncDisposableStack, dir: string) {
   ]);
   const downloads: { offset: number; rest: Buffer; response: ServerResponse }[] = [];
   const host = await startRegistry(stack, "me:secret", undefined, undefined, archive, "", (response) => {
-    const offset = Number(/\d+/.exec(response.req.headers.range ?? "0"));
+    const { url = "", headers } = response.req;
+    if (quirk === "redirects" && !url.endsWith("?moved")) {
+      response.writeHead(307, { location: `${url}?moved` }).end();
+      return;
+    }
+    const offset = quirk === "ignores ranges" ? 0 : Number(/\d+/.exec(headers.range ?? "0"));
     const rest = layer.subarray(offset);
     const range = `bytes ${offset}-${layer.length - 1}/${layer.length}`;
-    response.writeHead(offset > 0 ? 206 : 200, { "content-length": rest.length, "content-range": range });
+    response.writeHead(offset > 0 ? 206 : 200, {
+      "content-length": rest.length,
+      ...(offset > 0 && { "content-range": range }),
+    });
     downloads.push({ offset, rest, response });
   });
   await mkdir(join(dir, "certs.d", host), { recursive: true });

@@ -8,7 +8,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
 import { ImageError, ImagePuller } from "./image-puller.ts";
 import { container, podOf } from "./plan/pod-fixture.test-support.ts";
-import type { PullControl } from "./pulls/pull-control.ts";
+import type { PullControl } from "./pulls/transfers.ts";
 import { PullRecords } from "./pulls/pull-records.ts";
 
 /** A fake registry and local image store. */

@@ -13,9 +13,8 @@ import type { BackoffEntry } from "./plan/backoff.ts";
 import { fullImageName, isValidImageName, pullPolicy } from "./plan/image-policy.ts";
 import { nodeProof, secretLogins } from "./pulls/logins.ts";
 import type { Login } from "./pulls/logins.ts";
-import type { ImageSource } from "./pulls/pull-control.ts";
 import { Transfers } from "./pulls/transfers.ts";
-import type { TransferOptions } from "./pulls/transfers.ts";
+import type { ImageSource, TransferOptions } from "./pulls/transfers.ts";
 import type { Pod, Secret } from "./types.ts";
 import { unlessAborted } from "#lib/async/unless-aborted.ts";
 

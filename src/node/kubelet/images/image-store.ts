@@ -39,9 +39,6 @@ export interface Ingest {
   total: number;
 }
 
-/** Begins the IDs of the leases that keep the data of interrupted pulls. */
-export const partialPullPrefix = "trivet-partial-";
-
 type LeaseResource = { type: string; id: string };
 type Labels = Record<string, string>;
 type ServiceName = "Images" | "Content" | "Snapshots" | "Diff" | "Leases";
@@ -155,12 +152,6 @@ export class ImageStore implements Disposable {
   /** With `sync`, waits until what only this lease held is deleted. */
   async removeLease(id: string, sync = false): Promise<void> {
     await ignoreNotFound(this.#call("Leases", "Delete", { id, sync }));
-  }
-
-  /** Frees the space that interrupted pulls occupy. Running pulls keep their data. */
-  async discardPartialPulls(): Promise<void> {
-    for (const id of await this.temporaryLeases())
-      if (id.startsWith(partialPullPrefix)) await this.removeLease(id, true);
   }
 
   /** Returns the image manifest that a pull has added to its lease. */

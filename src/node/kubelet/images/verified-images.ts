@@ -4,7 +4,7 @@ import type { Logger } from "#lib/base/ports.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
 import { formatGrpcError, isUnavailable } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
-import type { ImageSource } from "../pulls/pull-control.ts";
+import type { ImageSource } from "../pulls/transfers.ts";
 import { CorruptImageError, makeDurable } from "./durable-layers.ts";
 import type { Unpacking } from "./durable-layers.ts";
 import { ImageStore } from "./image-store.ts";

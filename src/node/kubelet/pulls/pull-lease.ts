@@ -5,9 +5,10 @@
 import { hash, randomUUID } from "node:crypto";
 import { manifestsOf, sizeOf } from "../image-sharing/manifests.ts";
 import type { Manifest } from "../image-sharing/manifests.ts";
-import { ImageStore, partialPullPrefix } from "../images/image-store.ts";
+import { ImageStore } from "../images/image-store.ts";
 import type { Ingest } from "../images/image-store.ts";
 import { fullImageName } from "../plan/image-policy.ts";
+import { diskUsage } from "../stats/disks.ts";
 
 export interface PullProgress {
   /** Includes blobs that the node already had. */
@@ -24,8 +25,15 @@ const hourMs = 3_600_000;
 const retentionMs = hourMs;
 /** Cleans up after a kubelet that was killed, if the image is not pulled again. */
 const attemptLifetimeMs = 7 * 24 * hourMs;
-/** Distinguishes the leases of running attempts from those that an earlier process left. */
-const processId = randomUUID().slice(0, 8);
+const prefixes = { attempt: "trivet-pull-", retained: "trivet-partial-" };
+/** The leases of running attempts. Any other attempt's lease was left by a crash of the kubelet or containerd. */
+const runningIds = new Set<string>();
+
+/** Frees the space that interrupted pulls occupy. Running pulls keep their data. */
+export async function discardInterruptedPulls(socket: string): Promise<void> {
+  using store = new ImageStore(socket);
+  for (const id of await interruptedLeases(store)) await store.removeLease(id, true);
+}
 
 export class PullLease implements Disposable {
   readonly id: string;
@@ -39,7 +47,8 @@ export class PullLease implements Disposable {
     this.#store = new ImageStore(socket);
     this.#image = image;
     this.#imageKey = hash("sha256", fullImageName(image)).slice(0, 24);
-    this.id = `trivet-pull-${this.#imageKey}-${processId}-${randomUUID().slice(0, 8)}`;
+    this.id = `${prefixes.attempt}${this.#imageKey}-${randomUUID().slice(0, 8)}`;
+    runningIds.add(this.id);
   }
 
   async create(): Promise<void> {
@@ -76,36 +85,44 @@ export class PullLease implements Disposable {
   }
 
   /**
-   * Ends an unsuccessful attempt, and keeps its data for the next one. Returns whether it got further than the previous
-   * attempt. If not, the retention period is not extended, so data that cannot be resumed eventually expires.
+   * Ends an unsuccessful attempt, and keeps its data for the next one. Returns the bytes kept, or undefined if nothing new
+   * was kept. In that case the retention period is not extended, so data that cannot be resumed eventually expires.
    */
-  async retain(wasCancelled: boolean): Promise<boolean> {
+  async retain(wasCancelled: boolean): Promise<number | undefined> {
     const progress = await this.progress();
     const earlier = await this.#earlierLeases();
-    const id = `${partialPullPrefix}${this.#imageKey}-${progress?.receivedBytes}`;
-    const hasAdvanced = progress !== undefined && !earlier.includes(id);
-    if (hasAdvanced) {
+    const id = `${prefixes.retained}${this.#imageKey}-${progress?.receivedBytes}`;
+    let keptBytes: number | undefined;
+    if (progress && !earlier.includes(id)) {
       // If the pull failed although a blob has its full size, the blob's digest may be wrong.
       const resumable = progress.ingests.filter(({ offset, total }) => wasCancelled || offset < total);
-      if (wasCancelled || resumable.length > 0)
+      if ((wasCancelled || resumable.length > 0) && (await this.#hasSpaceForRest(progress))) {
         await this.#store.createLease(id, retentionMs, [
           // The manifest refers to the complete blobs.
           { type: "content", id: this.#manifest!.digest },
           ...resumable.map(({ ref }) => ({ type: "ingests", id: ref })),
         ]);
+        keptBytes = progress.receivedBytes;
+      }
       for (const each of earlier) await this.#store.removeLease(each);
     }
     await this.#store.removeLease(this.id, progress !== undefined);
-    return hasAdvanced;
+    return keptBytes;
   }
 
   [Symbol.dispose](): void {
+    runningIds.delete(this.id);
     this.#store[Symbol.dispose]();
   }
 
   async #earlierLeases(): Promise<string[]> {
-    const leases = await this.#store.temporaryLeases();
-    return leases.filter((id) => id.includes(this.#imageKey) && !id.includes(processId));
+    return (await interruptedLeases(this.#store)).filter((id) => id.includes(this.#imageKey));
+  }
+
+  /** The data of a pull that has filled the disk must not keep the disk full. */
+  async #hasSpaceForRest({ receivedBytes, totalBytes }: PullProgress): Promise<boolean> {
+    const { mountpoint } = await this.#store.runtime.imageFilesystem();
+    return (await diskUsage(mountpoint)).availableBytes >= totalBytes - receivedBytes;
   }
 
   async #findManifest(): Promise<(Manifest & { digest: string }) | undefined> {
@@ -115,6 +132,11 @@ export class PullLease implements Disposable {
     const [manifest] = await manifestsOf(root, (blob) => blobs.intactText(blob));
     return manifest && { ...manifest, digest: root.digest };
   }
+}
+
+async function interruptedLeases(store: ImageStore): Promise<string[]> {
+  const isOfPull = (id: string) => Object.values(prefixes).some((prefix) => id.startsWith(prefix));
+  return (await store.temporaryLeases()).filter((id) => isOfPull(id) && !runningIds.has(id));
 }
 
 function bytesIn(ingests: readonly Ingest[]): number {

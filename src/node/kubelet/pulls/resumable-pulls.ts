@@ -10,10 +10,10 @@ import type { ImageAuth, SandboxConfig } from "../cri/messages.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { goDuration } from "../plan/backoff.ts";
-import { PullStalledError } from "./pull-control.ts";
-import type { ImageSource, PullControl } from "./pull-control.ts";
 import { PullLease } from "./pull-lease.ts";
 import { PullWatchdog } from "./pull-watchdog.ts";
+import { PullStalledError } from "./transfers.ts";
+import type { ImageSource, PullControl } from "./transfers.ts";
 
 const stallTimeout = { initialMs: 90_000, maxMs: 24 * 60_000 };
 const sampleIntervalMs = 2_000;
@@ -41,6 +41,7 @@ export class ResumablePulls implements ImageSource {
     sandbox: SandboxConfig | undefined,
     control: PullControl,
   ): Promise<string> {
+    let resumedBytes: number | undefined;
     for (;;) {
       const timeoutMs = this.#timeoutsMs.get(image) ?? stallTimeout.initialMs;
       const stall = new AbortController();
@@ -55,7 +56,7 @@ export class ResumablePulls implements ImageSource {
         await lease.release().catch(this.#warn("failed to release the lease of an image pull"));
         return id;
       } catch (cause) {
-        const hasAdvanced = await lease
+        const keptBytes = await lease
           .retain(signal.aborted)
           .catch(this.#warn("failed to keep the data of an interrupted image pull"));
         if (control.signal.aborted) this.#timeoutsMs.delete(image);
@@ -63,7 +64,10 @@ export class ResumablePulls implements ImageSource {
         if (this.#timeoutsMs.size >= maxRememberedImages) this.#timeoutsMs.clear();
         this.#timeoutsMs.set(image, Math.min(2 * timeoutMs, stallTimeout.maxMs));
         const problem = `no progress for ${goDuration(timeoutMs)}`;
-        if (!hasAdvanced) throw new PullStalledError(`the download made ${problem}`, { cause });
+        // If the earlier attempt's lease was discarded in the meantime, the same data is kept again.
+        if (keptBytes === undefined || keptBytes === resumedBytes)
+          throw new PullStalledError(`the download made ${problem}`, { cause });
+        resumedBytes = keptBytes;
         control.onProgress(`${problem}, resuming the download`);
       }
     }

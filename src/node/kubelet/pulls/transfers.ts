@@ -1,16 +1,35 @@
 /** Pulls images from registries. Concurrent requests for the same image with the same credentials share one pull. */
 import type { Clock } from "#lib/base/ports.ts";
-import type { SandboxConfig } from "../cri/messages.ts";
+import type { ImageAuth, SandboxConfig } from "../cri/messages.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 import { registryOf } from "../plan/image-policy.ts";
 import { unlessAborted } from "#lib/async/unless-aborted.ts";
 import { nodeProof } from "./logins.ts";
 import type { Login } from "./logins.ts";
-import { PullStalledError } from "./pull-control.ts";
-import type { ImageSource, PullControl } from "./pull-control.ts";
 import { PullLimits } from "./pull-limits.ts";
 import type { PullSettings } from "./pull-limits.ts";
 import type { PullRecords } from "./pull-records.ts";
+
+export interface PullControl {
+  signal: AbortSignal;
+  /** Receives text for an event, such as "12.0 MiB of 80.0 MiB (15%)". */
+  onProgress(text: string): void;
+}
+
+export interface ImageSource {
+  /** Returns the ID of the pulled image. */
+  pullImage(
+    image: string,
+    auth: ImageAuth | undefined,
+    sandbox: SandboxConfig | undefined,
+    control: PullControl,
+  ): Promise<string>;
+}
+
+/** The registry stopped sending, or never responded. */
+export class PullStalledError extends Error {
+  override name = "PullStalledError";
+}
 
 export interface TransferOptions {
   runtime: ImageSource;

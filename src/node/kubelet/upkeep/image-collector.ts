@@ -6,7 +6,6 @@ import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { pullSources } from "../images/ctr.ts";
-import { ImageStore } from "../images/image-store.ts";
 import { canBePulledAgain, namesOf, unusedImages } from "../plan/image-gc.ts";
 import type { UpkeepSettings } from "../plan/upkeep-settings.ts";
 import { diskUsage } from "../stats/disks.ts";
@@ -52,8 +51,8 @@ export class ImageCollector {
     // A threshold of 100 disables collection by disk usage, as it does upstream.
     const isFull = imageHighPercent < 100 && (await usedPercent(mountpoint)) >= imageHighPercent;
     if (isFull) {
-      using store = new ImageStore(containerdSocket);
-      await store.discardPartialPulls();
+      const { discardInterruptedPulls } = await import("../pulls/pull-lease.ts");
+      await discardInterruptedPulls(containerdSocket);
     }
     const isExpired = ({ id }: RuntimeImage) => imageMaximumAgeMs > 0 && this.#ageMs(id) > imageMaximumAgeMs;
     if (!(isFull || unused.some(isExpired)) || !(await this.#options.isEnabled())) return undefined;
