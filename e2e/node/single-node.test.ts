@@ -265,6 +265,18 @@ describe("one node", { skip }, () => {
     await kubectl.ok(["delete", "pod/volumes", "configmap/settings", "secret/keys"]);
   });
 
+  test("exec ends with the command's exit code while stdin is still flowing", async () => {
+    await kubectl.apply(pod("unread", {}));
+    await kubectl.ok(["wait", "--for=condition=Ready", "pod/unread", "--timeout=180s"]);
+    const script = `exec "$0" exec -i unread -- sh -c 'head -c 5; sleep 1; exit 3' </dev/zero`;
+    for (const useWebSockets of ["true", "false"]) {
+      const env = { KUBECONFIG: kubectl.kubeconfig, KUBECTL_REMOTE_COMMAND_WEBSOCKETS: useWebSockets };
+      const { code, stdout, stderr } = await run("sh", ["-c", script, kubectlPath()], { env });
+      assert.deepEqual([code, stdout], [3, "\0".repeat(5)], stderr);
+    }
+    await kubectl.ok(["delete", "pod/unread"]);
+  });
+
   test("logs, exec, cp, attach and port-forward", async () => {
     await kubectl.apply(
       pod(

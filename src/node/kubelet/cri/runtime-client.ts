@@ -375,6 +375,12 @@ export class RuntimeClient {
     return (await ignoreNotFound(this.#callContainers("Get", { id }))) !== undefined;
   }
 
+  /** Returns false if containerd has no record of the process. */
+  async hasExecExited(containerId: string, execId: string): Promise<boolean> {
+    const response = this.#callTasks<{ process: { status: string } }>("Get", { containerId, execId });
+    return (await ignoreNotFound(response))?.process.status === "STOPPED";
+  }
+
   /** Modifies the OCI spec of a container that has not been started. */
   async changeSpec(id: string, change: (spec: never) => void): Promise<void> {
     const { container } = await this.#callContainers<{ container: { spec: { value: Buffer } } }>("Get", {
@@ -394,8 +400,7 @@ export class RuntimeClient {
       await ignoreNotFound(this.#call(this.#runtime, method, request));
     } catch (error) {
       if ((error as grpc.ServiceError).code !== grpc.status.FAILED_PRECONDITION) throw error;
-      this.#tasks ??= this.#open("containerd-tasks.proto", "containerd.services.tasks.v1.Tasks");
-      await ignoreNotFound(this.#call(this.#tasks, "Delete", { containerId }));
+      await ignoreNotFound(this.#callTasks("Delete", { containerId }));
       await ignoreNotFound(this.#call(this.#runtime, method, request));
     }
   }
@@ -422,6 +427,11 @@ export class RuntimeClient {
       "containerd.services.containers.v1.Containers",
     );
     return this.#call(this.#containers, method, request);
+  }
+
+  #callTasks<T>(method: string, request: object): Promise<T> {
+    this.#tasks ??= this.#open("containerd-tasks.proto", "containerd.services.tasks.v1.Tasks");
+    return this.#call(this.#tasks, method, request);
   }
 
   async #parentUsage(key: string): Promise<SnapshotUsage> {

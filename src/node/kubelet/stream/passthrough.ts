@@ -14,8 +14,8 @@ const forwardedHeaders = [
 ];
 
 /**
- * Rejects without writing to the client if the streaming server declines the upgrade. `protocol` is the WebSocket
- * subprotocol that is reported to the client. The runtime may use another name for it.
+ * Returns the connection to the streaming server. Rejects without writing to the client if the server declines the
+ * upgrade. `protocol` is the WebSocket subprotocol that is reported to the client. The runtime may use another name for it.
  */
 export async function passThrough(
   request: IncomingMessage,
@@ -24,7 +24,7 @@ export async function passThrough(
   url: string,
   protocol = "",
   runtimeProtocol = protocol,
-): Promise<void> {
+): Promise<Socket> {
   const headers: Record<string, string[]> = {};
   for (let index = 0; index < request.rawHeaders.length; index += 2) {
     const name = request.rawHeaders[index]!.toLowerCase();
@@ -42,4 +42,5 @@ export async function passThrough(
   remote.socket.unshift(remote.head);
   socket.unshift(head);
   relaySession(socket, remote.socket, remote.headers);
+  return remote.socket;
 }

@@ -1,5 +1,6 @@
 /** Tests the end of exec sessions, over SPDY and WebSocket, against a runtime that the test plays on a real socket. */
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { IncomingMessage } from "node:http";
@@ -10,7 +11,8 @@ import type { TestContext } from "node:test";
 import { WebSocket } from "ws";
 import { listen } from "#lib/http/loopback-servers.test-support.ts";
 import { interruptedStatus } from "#lib/http/session-relay.ts";
-import { controlFrame, dataFrame, finFlag, frameTypes } from "#lib/http/spdy-frames.ts";
+import { controlFrame, dataFrame, finFlag, FrameReader, frameTypes } from "#lib/http/spdy-frames.ts";
+import type { Frame } from "#lib/http/spdy-frames.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { AgentContext } from "../context.ts";
 import { podOf } from "../plan/pod-fixture.test-support.ts";
@@ -81,17 +83,42 @@ for (const [ending, last, expected] of [
     assert.deepEqual(received, { bytes: blockBytes, pongs: 1, status: expected });
   });
 
+test("WebSocket: a message of any size reaches stdin, and the client gets pongs while its input is read", async (t) => {
+  const { url, sockets } = await startKubelet(t, "stdin=1&stdout=1");
+  const client = new WebSocket(url, "v5.channel.k8s.io");
+  let pongs = 0;
+  client.on("pong", () => pongs++);
+  const [, runtime] = await sockets;
+  const reader = new FrameReader();
+  const frames: Frame[] = [];
+  runtime.on("data", (chunk: Buffer) => frames.push(...reader.push(chunk)));
+  await once(client, "open");
+  const input = randomBytes(2 ** 24 + 1);
+  client.send(Buffer.concat([Buffer.of(0), input]));
+  client.send(Buffer.of(255, 0));
+  await until(() => frames.some(({ endsStream }) => endsStream), "the end of stdin");
+  const received = frames.filter(({ type }) => type === frameTypes.data).map(({ payload }) => payload);
+  assert.ok(Buffer.concat(received).equals(input));
+  runtime.end(statusFrame(success));
+  await once(client, "close");
+  assert.equal(pongs, 1);
+});
+
 /** `sockets` resolves to the kubelet's socket to the client, and the runtime's socket to the kubelet. */
-async function startKubelet(t: TestContext): Promise<{ url: string; sockets: Promise<[Socket, Socket]> }> {
+async function startKubelet(
+  t: TestContext,
+  query = "stdout=1",
+): Promise<{ url: string; sockets: Promise<[Socket, Socket]> }> {
   const [kubelet, runtime] = [createServer(), createServer()];
   const runtimeUrl = `http://127.0.0.1:${await listen(t, runtime)}`;
   const context = {
     cache: { view: () => ({ containers: [{ id: "1", name: "main", phase: "running" }] }) },
+    logger: { debug: () => undefined },
     runtime: { exec: () => runtimeUrl },
   } as unknown as AgentContext;
   async function accept(): Promise<[Socket, Socket]> {
     const [request, socket, head] = (await once(kubelet, "upgrade")) as [IncomingMessage, Socket, Buffer];
-    const route = { verb: "exec", pod: podOf({}), container: "main", query: new URLSearchParams("stdout=1") };
+    const route = { verb: "exec", pod: podOf({}), container: "main", query: new URLSearchParams(query) };
     const opened = openSession(context, route, { request, socket, head });
     const [, remote] = (await once(runtime, "upgrade")) as [IncomingMessage, Socket];
     const fields = Object.entries(spdyHeaders).map(([name, value]) => `${name}: ${value}\r\n`);

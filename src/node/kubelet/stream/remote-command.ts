@@ -21,7 +21,8 @@ const channels = { stdin: 0, stdout: 1, stderr: 2, error: 3, resize: 4, close: 2
 const bufferLimitBytes = 1024 * 1024;
 /**
  * client-go gives up after a minute without a pong, and on a slow link the replies to its pings queue behind minutes of
- * output. The output is therefore interleaved with unsolicited pongs (RFC 6455, 5.5.3).
+ * output, or the pings behind minutes of input. Progress in either direction therefore sends unsolicited pongs (RFC 6455,
+ * 5.5.3). A timer would also keep a client waiting whose write of stdin has timed out.
  */
 const pongIntervalBytes = 32 * 1024;
 
@@ -46,7 +47,14 @@ export function bridge(
   const error = open("error");
   const stdin = selected.stdin ? open("stdin") : undefined;
   const outputs: SpdyStream[] = [error];
-  const send = createSender(socket, connection);
+  const onProgress = createHeartbeat(socket);
+  function send(channel: number, data: Buffer): void {
+    onProgress(data.length);
+    socket.send(Buffer.concat([Buffer.of(channel), data]), () => {
+      if (socket.bufferedAmount < bufferLimitBytes) connection.resume();
+    });
+    if (socket.bufferedAmount >= bufferLimitBytes) connection.pause();
+  }
   let hasStatus = false;
   error.onData = (data) => {
     hasStatus = true;
@@ -71,6 +79,7 @@ export function bridge(
       connection.close();
     };
   socket.on("message", (message: Buffer) => {
+    onProgress(message.length);
     const channel = message[0];
     const data = message.subarray(1);
     if (channel === channels.close) {
@@ -86,21 +95,13 @@ export function bridge(
   socket.on("error", () => connection.close());
 }
 
-function createSender(
-  socket: WebSocket,
-  connection: SpdyConnection,
-): (channel: number, data: Buffer) => void {
+function createHeartbeat(socket: WebSocket): (bytes: number) => void {
   let bytesSincePong = 0;
-  return (channel, data) => {
-    bytesSincePong += data.length;
+  return (bytes) => {
+    bytesSincePong += bytes;
     // client-go speaks only v5 over WebSocket.
-    if (bytesSincePong >= pongIntervalBytes && socket.protocol === "v5.channel.k8s.io") {
-      bytesSincePong = 0;
-      socket.pong();
-    }
-    socket.send(Buffer.concat([Buffer.from([channel]), data]), () => {
-      if (socket.bufferedAmount < bufferLimitBytes) connection.resume();
-    });
-    if (socket.bufferedAmount >= bufferLimitBytes) connection.pause();
+    if (bytesSincePong < pongIntervalBytes || socket.protocol !== "v5.channel.k8s.io") return;
+    bytesSincePong = 0;
+    socket.pong();
   };
 }

@@ -9,6 +9,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { createWebSocketCloser, sessionLingerMs } from "#lib/base/sockets.ts";
 import type { AgentContext } from "../context.ts";
 import type { Pod } from "../types.ts";
+import { watchForBlockedStdin } from "./blocked-stdin.ts";
 import { runningInstance } from "./log-source.ts";
 import { passThrough } from "./passthrough.ts";
 import { openPortForward, tunnel, tunnelProtocol } from "./port-forward.ts";
@@ -62,22 +63,26 @@ export async function openSession(context: AgentContext, route: Route, client: U
 }
 
 async function execOrAttach(
-  { cache, runtime }: AgentContext,
+  context: AgentContext,
   { verb, pod, container, query }: Route,
   { request, socket, head }: Upgrade,
 ): Promise<void> {
+  const { cache, runtime } = context;
   const selected = parseStreamSelection(query);
   const protocol = negotiateSubprotocol(request, "v5.channel.k8s.io");
   const { id: containerId } = runningInstance(cache.view(pod.metadata.uid ?? ""), container);
   const url = await (verb === "attach"
     ? runtime.attach({ containerId, ...selected })
     : runtime.exec({ containerId, cmd: query.getAll("command"), ...selected }));
-  if (!remoteCommandProtocols.includes(protocol ?? ""))
-    return passThrough(request, socket, head, url, protocol);
-  const connection = await openRemoteCommand(url);
-  webSockets.handleUpgrade(request, socket, head, (client) =>
-    bridge(client, createWebSocketCloser(client, socket), connection, selected),
-  );
+  let session: Socket;
+  if (remoteCommandProtocols.includes(protocol ?? "")) {
+    const connection = await openRemoteCommand(url);
+    session = connection.socket;
+    webSockets.handleUpgrade(request, socket, head, (client) =>
+      bridge(client, createWebSocketCloser(client, socket), connection, selected),
+    );
+  } else session = await passThrough(request, socket, head, url, protocol);
+  if (verb === "exec" && selected.stdin) void watchForBlockedStdin(context, containerId, session);
 }
 
 async function forwardPorts(
@@ -92,8 +97,10 @@ async function forwardPorts(
   if (!sandbox?.ready) throw new StatusError("NotFound", `sandbox not found for pod ${pod.metadata.name}`);
   const url = await runtime.portForward(sandbox.id, ports);
   // Port channels are the same in all versions, but the runtime knows only the v4 names.
-  if (protocol !== tunnelProtocol)
-    return passThrough(request, socket, head, url, protocol, protocol?.replace(/^(?=base64|channel)/, "v4."));
+  if (protocol !== tunnelProtocol) {
+    await passThrough(request, socket, head, url, protocol, protocol?.replace(/^(?=base64|channel)/, "v4."));
+    return;
+  }
   const remote = await openPortForward(url);
   // The protocol name is not a valid RFC 6455 token, so hide it from the WebSocket library.
   delete request.headers["sec-websocket-protocol"];

@@ -68,9 +68,11 @@ export function upgrade(
 
 /** The Adler-32 checksum of SPDY/3's header dictionary. The zlib header must include it even if it is not used. */
 const dictionaryId = 0xe3c6a7c2;
+/** A frame's length must fit into 24 bits, and the runtime buffers 50 frames of any size. */
+const maxDataBytes = 64 * 1024;
 
 export class SpdyConnection {
-  #socket: Socket;
+  readonly socket: Socket;
   #streams = new Map<number, SpdyStream & { ended: boolean }>();
   #nextId = 1;
   #firstBlock = true;
@@ -81,7 +83,7 @@ export class SpdyConnection {
   onClose: () => void = () => undefined;
 
   constructor(socket: Socket, head: Buffer) {
-    this.#socket = socket;
+    this.socket = socket;
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("drain", () => this.onDrain());
     socket.on("error", () => socket.destroy());
@@ -97,11 +99,15 @@ export class SpdyConnection {
     const payload = Buffer.alloc(10 + block.length);
     payload.writeUInt32BE(id, 0);
     payload.set(block, 10);
-    this.#socket.write(controlFrame(frameTypes.synStream, payload));
+    this.socket.write(controlFrame(frameTypes.synStream, payload));
     const stream = {
       ended: false,
-      write: (data: Uint8Array) => this.#writeData(id, data, 0),
-      end: () => void this.#writeData(id, new Uint8Array(0), finFlag),
+      write: (data: Uint8Array) => {
+        for (let start = 0; start < data.length; start += maxDataBytes)
+          this.#writeData(id, data.subarray(start, start + maxDataBytes), 0);
+        return !this.socket.writableNeedDrain;
+      },
+      end: () => this.#writeData(id, new Uint8Array(0), finFlag),
       onData: () => undefined,
       onEnd: () => undefined,
     };
@@ -110,19 +116,19 @@ export class SpdyConnection {
   }
 
   pause(): void {
-    this.#socket.pause();
+    this.socket.pause();
   }
 
   resume(): void {
-    this.#socket.resume();
+    this.socket.resume();
   }
 
   close(): void {
-    this.#socket.destroy();
+    this.socket.destroy();
   }
 
-  #writeData(id: number, data: Uint8Array, flags: number): boolean {
-    return !this.#socket.writable || this.#socket.write(dataFrame(id, flags, data));
+  #writeData(id: number, data: Uint8Array, flags: number): void {
+    if (this.socket.writable) this.socket.write(dataFrame(id, flags, data));
   }
 
   #headerBlock(headers: Record<string, string>): Buffer {
@@ -147,8 +153,8 @@ export class SpdyConnection {
     for (const { type, id, endsStream, payload, bytes } of this.#reader.push(chunk)) {
       if (type === frameTypes.data && payload.length > 0) this.#streams.get(id)?.onData(payload);
       if (endsStream) this.#endStream(id);
-      else if (type === frameTypes.ping) this.#socket.write(bytes);
-      else if (type === frameTypes.goAway) this.#socket.end();
+      else if (type === frameTypes.ping) this.socket.write(bytes);
+      else if (type === frameTypes.goAway) this.socket.end();
     }
   }
 
