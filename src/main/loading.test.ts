@@ -40,6 +40,18 @@ test("status does not load the registry of kinds", () => {
   assert.ok(!loadedBy(["#cli/status/status.ts"]).includes(import.meta.resolve("#kube/kinds/all.ts")));
 });
 
+test("a node starts without the code for sessions, logs and running pulls", () => {
+  const loaded = loadedBy(["./serve.ts", "./roles/control-plane.ts", "./components/node.ts"]);
+  const unwanted =
+    /\/(http\/(session-relay|spdy-frames)|listener\/web-sockets|stream\/(log.*|pod-requests|sessions)|pulls\/(pull-lease|resumable-pulls))\.ts$/;
+  for (const file of ["#apiserver/server/listener/upgrade.ts", "#node/kubelet/stream/server.ts"])
+    assert.ok(loaded.includes(import.meta.resolve(file)), file);
+  assert.deepEqual(
+    loaded.filter((url) => unwanted.test(url)),
+    [],
+  );
+});
+
 test("a worker starts without API server modules, schemas or rarely used libraries", () => {
   const loaded = loadedBy([...commandLine, "./serve.ts", "./roles/worker.ts"]);
   const unwanted =

@@ -5,7 +5,6 @@ import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import { maxHeadBytes } from "#lib/base/request-heads.ts";
 import { openRequest, responseTo } from "#lib/http/request.ts";
-import { relaySession } from "#lib/http/session-relay.ts";
 import { respondAndClose, writeHead } from "./raw-response.ts";
 import { endToEndHeaders, framingHeaders, headersToForward } from "./relayed-headers.ts";
 import type { RelayedHeaders } from "./relayed-headers.ts";
@@ -51,19 +50,23 @@ export async function relayUpgrade(
   try {
     const upgrade = request.headers["upgrade"] ?? "";
     const outgoing = open(next, request, { ...headers, connection: "Upgrade", upgrade });
-    const upgraded = new Promise<undefined>((resolve) => {
+    const upgraded = new Promise<IncomingMessage>((resolve) => {
       outgoing.on("upgrade", (response, socket, head) => {
-        client.onResponse?.(101);
-        writeHead(client.socket, 101, response.rawHeaders);
-        socket.unshift(head);
-        client.socket.unshift(client.head);
-        relaySession(client.socket, socket, response.headers);
-        resolve(undefined);
+        socket.on("error", () => socket.destroy()).unshift(head);
+        resolve(response);
       });
     });
-    const rejection = await Promise.race([upgraded, responseTo(outgoing)]);
-    if (rejection === undefined) return;
-    const response = relayedResponse(rejection);
+    // responseTo rejects an unsolicited 101, so only an upgrade has that status.
+    const reply = await Promise.race([upgraded, responseTo(outgoing)]);
+    if (reply.statusCode === 101) {
+      const { relaySession } = await import("#lib/http/session-relay.ts");
+      client.onResponse?.(101);
+      writeHead(client.socket, 101, reply.rawHeaders);
+      client.socket.unshift(client.head);
+      relaySession(client.socket, next.socket, reply.headers);
+      return;
+    }
+    const response = relayedResponse(reply);
     client.onResponse?.(response.status);
     await respondAndClose(client.socket, response);
     next.socket.destroy();

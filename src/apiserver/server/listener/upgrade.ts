@@ -20,7 +20,6 @@ import { relayProxyUpgrade } from "../subresources/proxies.ts";
 import { statusResponse } from "./exchange.ts";
 import { respondAndClose } from "./raw-response.ts";
 import type { UpgradingClient } from "./relay.ts";
-import { sendBytes, sendEvents } from "./web-sockets.ts";
 
 export async function serveUpgrade(
   options: { core: ApiCore; dispatcher: Dispatcher; agents: AgentProxy; aggregator: Aggregator },
@@ -40,9 +39,10 @@ export async function serveUpgrade(
   try {
     const remote = aggregator.findByPath(request.path);
     if (remote === undefined && isWatchOrLog(incoming)) {
+      const { sendBytes, sendEvents } = await import("./web-sockets.ts");
       const response = await dispatcher.handle(request, peer);
-      if (response.body instanceof ByteStream) await sendEvents(response.body, request, client);
-      else if (response.status === 200) await sendBytes(response.body, request, client);
+      if (response.body instanceof ByteStream) sendEvents(response.body, request, client);
+      else if (response.status === 200) sendBytes(response.body, request, client);
       else await respondAndClose(client.socket, response);
       return;
     }

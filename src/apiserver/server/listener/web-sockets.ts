@@ -1,5 +1,6 @@
 /** Sends watches and logs over WebSocket, which browsers and Java clients use. */
 import type { IncomingMessage } from "node:http";
+import { WebSocketServer } from "ws";
 import type { WebSocket } from "ws";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
@@ -16,8 +17,8 @@ const base64Protocol = "base64.binary.k8s.io";
 const byteProtocols = ["binary.k8s.io", base64Protocol];
 
 /** Sends each chunk of `events` as one text message. Each chunk must hold exactly one event. */
-export function sendEvents(events: ByteStream, request: HttpRequest, client: UpgradingClient): Promise<void> {
-  return accept(request, client, offeredProtocols(request)[0], (webSocket, close) => {
+export function sendEvents(events: ByteStream, request: HttpRequest, client: UpgradingClient): void {
+  accept(request, client, offeredProtocols(request)[0], (webSocket, close) => {
     webSocket.on("close", () => events.abandon());
     events.attach({
       write: (chunk) => webSocket.send(chunk, { binary: false }),
@@ -29,11 +30,7 @@ export function sendEvents(events: ByteStream, request: HttpRequest, client: Upg
 }
 
 /** Sends the body as binary or base64 messages. An initial empty message signals that the stream is open. */
-export function sendBytes(
-  body: HttpResponse["body"],
-  request: HttpRequest,
-  client: UpgradingClient,
-): Promise<void> {
+export function sendBytes(body: HttpResponse["body"], request: HttpRequest, client: UpgradingClient): void {
   const offered = offeredProtocols(request);
   const protocol = offered.find((each) => byteProtocols.includes(each));
   if (protocol === undefined && offered.length > 0)
@@ -43,7 +40,7 @@ export function sendBytes(
     );
   const encoded = (chunk: Uint8Array) =>
     protocol === base64Protocol ? Buffer.from(chunk).toString("base64") : chunk;
-  return accept(request, client, protocol, (webSocket, close) => {
+  accept(request, client, protocol, (webSocket, close) => {
     webSocket.send(encoded(new Uint8Array()));
     void pipeBody(body instanceof Uint8Array ? [body] : body, {
       get isClosed() {
@@ -60,13 +57,12 @@ export function sendBytes(
  * Completes the handshake and calls `serve`. An invalid handshake gets an error response and closes the connection
  * instead.
  */
-async function accept(
+function accept(
   request: HttpRequest,
   { socket, head }: UpgradingClient,
   protocol: string | undefined,
   serve: (webSocket: WebSocket, close: CloseWebSocket) => void,
-): Promise<void> {
-  const { WebSocketServer } = await import("ws");
+): void {
   const handleProtocols = () => protocol ?? false;
   const limits = { maxPayload, closeTimeout: sessionLingerMs };
   const server = new WebSocketServer({

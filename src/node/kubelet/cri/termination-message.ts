@@ -4,7 +4,6 @@ import { PinnedFile, ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { containerLogPath } from "../paths.ts";
 import type { AgentPaths } from "../paths.ts";
 import type { ContainerView } from "../plan/runtime-view.ts";
-import { readLog } from "../stream/logs.ts";
 import { messagePolicyAnnotation, podNameLabel, podNamespaceLabel, podUidLabel } from "./labels.ts";
 import type { RuntimeContainer } from "./messages.ts";
 
@@ -43,6 +42,7 @@ async function readFileTail(path: string): Promise<string> {
 }
 
 async function readLogTail(path: string): Promise<string> {
+  const { readLog } = await import("../stream/logs.ts");
   const chunks = readLog({
     path,
     tailLines: logLimitLines,

@@ -33,6 +33,8 @@ export async function sendLogs(
   { pod, container, query }: Route,
   response: ServerResponse,
 ): Promise<void> {
+  // A client that has already left would never end a followed log.
+  if (response.destroyed) return;
   const uid = pod.metadata.uid ?? "";
   const instance = logInstance(context.cache.view(uid), pod, container, query.get("previous") === "true");
   const abort = new AbortController();

@@ -12,8 +12,6 @@ import { agentFamilies, cadvisorFamilies, resourceFamilies } from "../stats/metr
 import { statsSummary } from "../stats/summary.ts";
 import type { SummarySources } from "../stats/summary.ts";
 import { sendText, sendJson, sendMetrics } from "./responses.ts";
-import { sendNodeLogs } from "./log-browser.ts";
-import { checkpoint, route, runCommand, sendLogs } from "./pod-requests.ts";
 
 /** Handles the control plane's calls to another component on the node: POST /COMPONENT/CALL, with JSON bodies. */
 type CallHandler = (call: string, request: unknown) => Promise<unknown>;
@@ -52,10 +50,12 @@ export async function handle(
     sendText(response.setHeader("allow", methods.join(", ")), 405, "405: Method Not Allowed");
   else if (callHandler)
     sendJson(response, await callHandler(second, await readJsonRequest(request, maxCallBytes)));
-  else if (first === "containerLogs") await sendLogs(context, route(sources, url), response);
-  else if (first === "run") await runCommand(context, route(sources, url), request, response);
-  else if (first === "checkpoint") await checkpoint(context, route(sources, url), response);
-  else if (first === "logs") await handleNodeLogs(context, sources, url, request, response);
+  else if (first === "containerLogs" || actionPaths.includes(first)) {
+    const { checkpoint, route, runCommand, sendLogs } = await import("./pod-requests.ts");
+    if (first === "containerLogs") await sendLogs(context, route(sources, url), response);
+    else if (first === "run") await runCommand(context, route(sources, url), request, response);
+    else await checkpoint(context, route(sources, url), response);
+  } else if (first === "logs") await handleNodeLogs(context, sources, url, request, response);
   else if (first === "healthz") sendHealth(url, response);
   else {
     const path = url.pathname.replace(/\/$/, "");
@@ -146,5 +146,6 @@ async function handleNodeLogs(
     const { isLogQuery, sendLogQuery } = await import("./log-query.ts");
     if (isLogQuery(url)) return sendLogQuery({ directory, ownLog }, url, response);
   }
+  const { sendNodeLogs } = await import("./log-browser.ts");
   await sendNodeLogs(directory, request, response);
 }

@@ -18,7 +18,6 @@ import type { ImageSharing } from "../image-sharing/sharing.ts";
 import { UsageReader } from "../stats/usage.ts";
 import { sendError } from "./responses.ts";
 import { AgentAuthorizer, nodeFromCertificate } from "./authorizer.ts";
-import { route } from "./pod-requests.ts";
 import { handle, requireDebugging } from "./routes.ts";
 import type { Sources } from "./routes.ts";
 
@@ -108,6 +107,7 @@ export async function startAgentServer(
       if (acceptStream(options, request, socket, head)) return;
       requireDebugging(context);
       const { openSession } = await import("./sessions.ts");
+      const { route } = await import("./pod-requests.ts");
       const url = new URL(request.url ?? "/", "https://agent");
       await openSession(context, route(node, url), { request, socket, head });
     });
