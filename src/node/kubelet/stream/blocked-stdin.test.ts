@@ -41,6 +41,32 @@ test("input is discarded only for commands that have exited and closed their out
   );
 });
 
+test("nothing is discarded while another session in the container has unread output", async () => {
+  let [polls, checks] = [0, 0];
+  const session = (isPaused: boolean) =>
+    ({
+      get destroyed() {
+        return polls > 6;
+      },
+      get bytesWritten() {
+        polls++;
+        return 2 ** 20;
+      },
+      bytesRead: 0,
+      isPaused: () => isPaused,
+    }) as Socket;
+  // Each check fails and is logged, because the directory does not exist.
+  const context = {
+    containerdDir: "/nonexistent",
+    logger: { debug: () => checks++ },
+  } as unknown as AgentContext;
+  await Promise.all([true, false].map((each) => watchForBlockedStdin(context, "container", session(each))));
+  assert.equal(checks, 0);
+  polls = 6;
+  await watchForBlockedStdin(context, "container", session(false));
+  assert.equal(checks, 1);
+});
+
 function acceptsInput(descriptor: number): boolean {
   try {
     return writeSync(descriptor, Buffer.alloc(4096)) > 0;

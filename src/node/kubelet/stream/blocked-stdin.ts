@@ -16,6 +16,9 @@ import { formatGrpcError } from "../cri/runtime-client.ts";
 const fifoBytes = 64 * 1024;
 const pollIntervalMs = 500;
 
+/** The container of each watched session that has sent enough input to block. */
+const candidates = new Map<Socket, string>();
+
 /** Watches a session until its connection to the runtime closes. Never rejects. */
 export async function watchForBlockedStdin(
   context: AgentContext,
@@ -25,13 +28,17 @@ export async function watchForBlockedStdin(
   while (!session.destroyed) {
     const { bytesRead } = session;
     await sleep(pollIntervalMs);
-    // containerd closes with unread input, which discards its unsent output. All output must therefore be read first.
-    const isQuiet = session.bytesRead === bytesRead && !session.isPaused();
-    if (session.destroyed || !isQuiet || session.bytesWritten < fifoBytes) continue;
+    if (session.destroyed || session.bytesWritten < fifoBytes) continue;
+    candidates.set(session, containerId);
+    // containerd closes with unread input, which discards its unsent output. Every session that this could end must
+    // therefore have read its output.
+    const hasBacklog = candidates.entries().some(([each, id]) => id === containerId && each.isPaused());
+    if (hasBacklog || session.bytesRead !== bytesRead) continue;
     await unblockFinishedCommands(context, containerId).catch((error: unknown) =>
       context.logger.debug("failed to check for a blocked stdin", { error: formatGrpcError(error) }),
     );
   }
+  candidates.delete(session);
 }
 
 /** CRI does not reveal the exec ID of a session, so this checks all commands in the container. */
