@@ -6,7 +6,7 @@ import type { Client } from "#kube/client/types.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { registryHost, registryPort } from "#kube/contracts/registry.ts";
 import { abbreviateNames } from "#kube/contracts/resilience-report.ts";
-import { fencingCondition } from "#kube/kinds/coordination/fencing.ts";
+import { fencingNotReported, unfencedNodes } from "#kube/kinds/coordination/fencing.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
@@ -15,8 +15,8 @@ import type { ListedAddon } from "#ops/admin-client/addons.ts";
 export interface Obstacle {
   addon: string;
   cause: string;
-  /** `starting` is a step of a normal start. A `warning` may be what the administrator wants. */
-  kind: "starting" | "warning" | "fault";
+  /** `starting` is a step of a normal start. A `note` may be what the administrator wants. */
+  kind: "starting" | "note" | "fault";
 }
 
 interface Cluster {
@@ -24,6 +24,8 @@ interface Cluster {
   /** The Ready nodes that run Trivet. The others catch up when they return. */
   nodes: Node[];
   isEnabled(addon: string): boolean;
+  /** Returns the running pods that have a port of the ingress proxy as a host port. */
+  podsOnProxyPorts(): Promise<Pod[]>;
 }
 
 type Finding = Omit<Obstacle, "addon">;
@@ -44,43 +46,58 @@ const checks = new Map<string, (cluster: Cluster) => Finding[] | Promise<Finding
   ["storage", (cluster) => checkClasses(cluster, "StorageClass", ["local"])],
 ]);
 
-/** Checks the add-ons in `names`. `addons` is the local node's list. */
-export async function findObstacles(
+/** Returns a function that checks the add-ons in `names` at each poll. Its argument is the local node's list. */
+export function createObstacleFinder(
   client: Client,
-  addons: readonly ListedAddon[],
   names: readonly string[],
-): Promise<Obstacle[]> {
-  const { items } = await client.list<Node>({ group: "", version: "v1", plural: "nodes" });
-  const cluster: Cluster = {
-    client,
-    nodes: items.filter(isReadyTrivetNode),
-    isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
+): (addons: readonly ListedAddon[]) => Promise<Obstacle[]> {
+  let pods: Pod[] | undefined;
+  return async (addons) => {
+    const { items } = await client.list<Node>({ group: "", version: "v1", plural: "nodes" });
+    const cluster: Cluster = {
+      client,
+      nodes: items.filter(isReadyTrivetNode),
+      isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
+      podsOnProxyPorts: async () => (pods = await listPodsOnProxyPorts(client, pods)),
+    };
+    const obstacles: Obstacle[] = [];
+    for (const { name, trouble } of addons.filter((each) => names.includes(each.name))) {
+      const findings = trouble ? [fault(trouble)] : ((await checks.get(name)?.(cluster)) ?? []);
+      obstacles.push(...findings.map((each) => ({ addon: name, ...each })));
+    }
+    return obstacles;
   };
-  const obstacles: Obstacle[] = [];
-  for (const { name, trouble } of addons.filter((each) => names.includes(each.name))) {
-    const findings = trouble ? [fault(trouble)] : ((await checks.get(name)?.(cluster)) ?? []);
-    obstacles.push(...findings.map((each) => ({ addon: name, ...each })));
-  }
-  return obstacles;
 }
 
-async function checkIngress({ client, nodes }: Cluster): Promise<Finding[]> {
-  const { items: pods } = await client.list<Pod>(
-    { group: "", version: "v1", plural: "pods" },
-    { fieldSelector: "status.phase=Running" },
+/** A list of all pods is expensive, so later polls read only the `previous` result again. */
+async function listPodsOnProxyPorts(client: Client, previous: readonly Pod[] | undefined): Promise<Pod[]> {
+  const running = "status.phase=Running";
+  const queries = previous?.map(({ metadata: { namespace = "", name } }) => ({
+    namespace,
+    fieldSelector: `${running},metadata.name=${name}`,
+  })) ?? [{ fieldSelector: running }];
+  const lists = await Promise.all(
+    queries.map((query) => client.list<Pod>({ group: "", version: "v1", plural: "pods" }, query)),
   );
-  // A host port is redirected before it reaches the proxy, which therefore listens without an error.
-  const intercepted = pods.flatMap(({ metadata, spec }) =>
-    (spec === undefined || spec.hostNetwork ? [] : hostPorts({ spec }))
-      .filter(
-        ({ ip, protocol, port }) =>
-          ip === "0.0.0.0" && protocol === "TCP" && [httpPort, httpsPort].includes(port),
-      )
-      .map(({ port }) =>
-        fault(
-          `node ${spec?.nodeName}: pod ${metadata.namespace}/${metadata.name} receives the traffic of port ${port}; remove its hostPort`,
-        ),
+  return lists.flatMap(({ items }) => items).filter((pod) => interceptedPorts(pod).length > 0);
+}
+
+/** A host port is redirected before it reaches the proxy, which therefore listens without an error. */
+function interceptedPorts({ spec }: Pod): number[] {
+  return (spec === undefined || spec.hostNetwork ? [] : hostPorts({ spec }))
+    .filter(({ ip, protocol }) => ip === "0.0.0.0" && protocol === "TCP")
+    .map(({ port }) => port)
+    .filter((port) => port === httpPort || port === httpsPort);
+}
+
+async function checkIngress(cluster: Cluster): Promise<Finding[]> {
+  const { nodes } = cluster;
+  const intercepted = (await cluster.podsOnProxyPorts()).flatMap((pod) =>
+    interceptedPorts(pod).map((port) =>
+      fault(
+        `node ${pod.spec?.nodeName}: pod ${pod.metadata.namespace}/${pod.metadata.name} receives the traffic of port ${port}; remove its hostPort`,
       ),
+    ),
   );
   const starting = nodes.filter(({ metadata }) => metadata.annotations?.[portsAnnotation] === undefined);
   const errors = proxyErrors(nodes.map(proxyNode)).map(fault);
@@ -101,13 +118,11 @@ async function checkRegistry(): Promise<Finding[]> {
 }
 
 function checkFencing({ nodes }: Cluster): Finding[] {
-  return nodes.flatMap((node) => {
-    const condition = node.status?.conditions?.find(({ type }) => type === fencingCondition);
-    if (condition === undefined) return waitingFor("the watchdog of", [nameOf(node)]);
-    return condition.status === "True"
-      ? []
-      : fault(`node ${nameOf(node)} cannot be fenced: ${condition.message}`);
-  });
+  return unfencedNodes(nodes).flatMap(({ node, reason, message }) =>
+    reason === fencingNotReported
+      ? waitingFor("the watchdog of", [node])
+      : fault(`node ${node} cannot be fenced: ${message}`),
+  );
 }
 
 async function checkReplication(cluster: Cluster): Promise<Finding[]> {
@@ -132,7 +147,7 @@ async function checkClasses(
   const existing = (await client.list(classResources[kind])).items.map(nameOf);
   return names
     .filter((name) => !existing.includes(name))
-    .map((name) => ({ cause: `${kind} "${name}" does not exist`, kind: "warning" }));
+    .map((name) => ({ cause: `${kind} "${name}" does not exist`, kind: "note" }));
 }
 
 function waitingFor(what: string, names: readonly string[]): Finding[] {

@@ -4,7 +4,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
-import { findObstacles } from "./obstacles.ts";
+import { createObstacleFinder } from "./obstacles.ts";
 import type { Obstacle } from "./obstacles.ts";
 
 /** Long enough for a node's next attempt, in case the user has just removed the cause. */
@@ -19,10 +19,11 @@ export async function waitForAddons(
   const firstSeenMs = new Map<string, number>();
   const reported = new Set<string>();
   let obstacles: Obstacle[] = [];
-  await withAdminClient(dataDir, (client) =>
-    waitUntil(
+  await withAdminClient(dataDir, (client) => {
+    const findObstacles = createObstacleFinder(client, names);
+    return waitUntil(
       async () => {
-        obstacles = await findObstacles(client, await listAddons(dataDir), names);
+        obstacles = await findObstacles(await listAddons(dataDir));
         const nowMs = performance.now();
         const lasting = obstacles.filter(
           ({ cause }) => nowMs - firstSeenMs.getOrInsert(cause, nowMs) >= gracePeriodMs,
@@ -43,8 +44,8 @@ export async function waitForAddons(
         intervalMs: { initialMs: 100, maxMs: 1_000 },
         retryOn: (error) => error instanceof StatusError && error.code >= 500,
       },
-    ),
-  );
+    );
+  });
   return obstacles;
 }
 
@@ -52,7 +53,7 @@ export async function addonProblems(dataDir: string): Promise<Problem[]> {
   const enabled = (await listAddons(dataDir)).filter((each) => each.enabled).map(({ name }) => name);
   return (await waitForAddons(dataDir, enabled, { timeoutMs: gracePeriodMs })).map(
     ({ addon, cause, kind }) => ({
-      severity: kind === "warning" ? "warning" : "failure",
+      severity: kind === "note" ? "warning" : "failure",
       title: `The ${addon} add-on does not work`,
       cause,
       nextStep: `Fix the cause, and Trivet retries automatically. Otherwise run "trivet disable ${addon}".`,

@@ -171,8 +171,8 @@ async function toggleBuiltIn(
   const report = (line: string): void => context.progress.line(printable([line]));
   const found =
     verb === "enable" ? await waitForAddons(dataDir, names, { timeoutMs: timeout * 1000, report }) : [];
-  for (const { kind, cause } of found) if (kind === "warning") report(`warning: ${cause}`);
-  const obstacles = found.filter(({ kind }) => kind !== "warning");
+  for (const { kind, cause } of found) if (kind === "note") report(`warning: ${cause}`);
+  const obstacles = found.filter(({ kind }) => kind !== "note");
   const lines = changed.map(
     ({ name }) =>
       `${name} is ${verb}d${obstacles.some(({ addon }) => addon === name) ? ", but does not work yet" : ""}`,

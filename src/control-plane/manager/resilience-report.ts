@@ -21,7 +21,8 @@ import type { ConfigMap, Node, Resource } from "#control-plane/controllers/kuber
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { schedulerReads, snapshotOf } from "./scheduler-cache.ts";
-import { findRisks, unfencedNodes } from "#control-plane/resilience/risks.ts";
+import { findRisks } from "#control-plane/resilience/risks.ts";
+import { unfencedNodes } from "#kube/kinds/coordination/fencing.ts";
 import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";

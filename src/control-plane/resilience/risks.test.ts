@@ -2,7 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nodes, pods } from "#control-plane/controllers/kubernetes.ts";
 import { snapshotOf } from "#control-plane/manager/scheduler-cache.ts";
-import { findRisks, unfencedNodes } from "./risks.ts";
+import { unfencedNodes } from "#kube/kinds/coordination/fencing.ts";
+import { findRisks } from "./risks.ts";
 import { specWithCpu, hostname, TestCluster } from "./cluster.test-support.ts";
 
 function analyse(

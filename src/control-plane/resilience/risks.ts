@@ -1,14 +1,12 @@
 /** Finds the workloads that would not survive the failure of a single node, using a copy of the cluster's objects. */
 import { riskTypes } from "#kube/contracts/resilience-report.ts";
-import type { ResilienceReport, Risk, UnfencedNode } from "#kube/contracts/resilience-report.ts";
-import { findCondition } from "#control-plane/controllers/conditions.ts";
+import type { ResilienceReport, Risk } from "#kube/contracts/resilience-report.ts";
 import type { View } from "#control-plane/controllers/controller.ts";
 import { nodes, persistentVolumes, pods } from "#control-plane/controllers/kubernetes.ts";
-import type { Node, Pod } from "#control-plane/controllers/kubernetes.ts";
+import type { Pod } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { controllerOf } from "#control-plane/controllers/owner.ts";
 import { isPodActive, isPodFinished } from "#control-plane/controllers/pod.ts";
-import { fencingCondition, isFencingTaint } from "#kube/kinds/coordination/fencing.ts";
 import { claimKeysOf } from "#kube/kinds/resource/claim-consumers.ts";
 import type { Snapshot } from "#control-plane/scheduler/types.ts";
 import { checkWorkload, nodesOf, storageAdvice } from "./findings.ts";
@@ -52,21 +50,6 @@ export function findRisks(
   const { length } = snapshot.nodes;
   if (simulated === length) return { risks };
   return { risks, incomplete: `rescheduling was checked for the pods of ${simulated} of ${length} nodes` };
-}
-
-/** Lists the nodes that cannot be fenced. Assumes that fencing is enabled. */
-export function unfencedNodes(all: readonly Node[]): UnfencedNode[] {
-  return all.flatMap(({ metadata: { name: node = "" }, spec, status }) => {
-    if (spec.taints?.some(isFencingTaint) === true)
-      return [{ node, reason: "Fenced", message: "fenced, and out of service until it is back" }];
-    const condition = findCondition(status.conditions, fencingCondition);
-    if (condition?.status === "True") return [];
-    const {
-      reason = "NotReported",
-      message = "fencing status not reported yet; update the node if it runs an older release",
-    } = condition ?? {};
-    return [{ node, reason, message }];
-  });
 }
 
 /** True for a pod that runs on a node, and for a StatefulSet pod that is stuck terminating on a dead node. */

@@ -6,7 +6,8 @@
  */
 import * as v from "valibot";
 import { tryParseJson } from "#lib/base/validate.ts";
-import type { PodSpec, Taint } from "#kube/kinds/types/core-v1.d.ts";
+import type { UnfencedNode } from "#kube/contracts/resilience-report.ts";
+import type { Node, PodSpec, Taint } from "#kube/kinds/types/core-v1.d.ts";
 import type { KubeObject } from "../object.ts";
 
 /**
@@ -28,6 +29,8 @@ export const fencingTimes = {
  */
 export const fencingAnnotation = "trivet.dev/fencing";
 export const fencingCondition = "FencingReady";
+/** The reason of an `UnfencedNode` that does not have the condition. */
+export const fencingNotReported = "NotReported";
 /** The value distinguishes this taint from an out-of-service taint set by an administrator. */
 export const fencingTaint = {
   key: "node.kubernetes.io/out-of-service",
@@ -49,6 +52,21 @@ type Lease = KubeObject & { spec?: { renewTime?: unknown } };
 
 export function isFencingTaint({ key, value }: Taint): boolean {
   return key === fencingTaint.key && value === fencingTaint.value;
+}
+
+/** Lists the nodes that cannot be fenced. Assumes that fencing is enabled. */
+export function unfencedNodes(all: readonly Node[]): UnfencedNode[] {
+  return all.flatMap(({ metadata: { name: node = "" }, spec, status }) => {
+    if (spec?.taints?.some(isFencingTaint) === true)
+      return [{ node, reason: "Fenced", message: "fenced, and out of service until it is back" }];
+    const condition = status?.conditions?.find(({ type }) => type === fencingCondition);
+    if (condition?.status === "True") return [];
+    const {
+      reason = fencingNotReported,
+      message = "fencing status not reported yet; update the node if it runs an older release",
+    } = condition ?? {};
+    return [{ node, reason, message }];
+  });
 }
 
 /**
