@@ -1,15 +1,13 @@
 /** The checks of `trivet check` that concern the local host. Only the flush test writes a file. */
 import { open, unlink } from "node:fs/promises";
 import { join } from "node:path";
-import { FatalError } from "#lib/base/errors.ts";
-import { cgroupProblem } from "#lib/host/cgroups.ts";
+import { missingControllers } from "#lib/host/cgroups.ts";
 import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import type { NodePorts } from "#cluster/state/identity.ts";
-import { problemOf } from "#ops/diagnostics/problem.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
-import { slowDiskWarning } from "#ops/diagnostics/slow-disk.ts";
+import { slowDiskProblem } from "#ops/diagnostics/slow-disk.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
-import { requireDisk, requireFreePort } from "#ops/service/preflight.ts";
+import { diskProblem, portProblem } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
 import { resultOf } from "./result.ts";
 import type { CheckResult } from "./result.ts";
@@ -20,9 +18,8 @@ const flushSamples = 5;
 export async function checkPodRequirements(dataDir: string, cni: string | undefined): Promise<CheckResult[]> {
   const [programs, platform] = await Promise.all([programProblems(), platformProblems(dataDir, { cni })]);
   const missing = missingPackages();
-  const cgroups = cgroupProblem();
-  if (cgroups !== undefined)
-    platform.unshift(problemOf("failure", "A cgroup controller is missing", cgroups, { separator: ". " }));
+  const cgroups = missingControllers();
+  if (cgroups) platform.unshift({ severity: "failure", title: "A cgroup controller is missing", ...cgroups });
   return [
     resultOf(
       "programs",
@@ -35,13 +32,16 @@ export async function checkPodRequirements(dataDir: string, cni: string | undefi
 }
 
 export async function checkFreeSpace(dataDir: string): Promise<CheckResult> {
-  return resultOf("free-space", await preflight("The disk is nearly full", () => requireDisk(dataDir)));
+  const problem = diskProblem(dataDir);
+  return resultOf("free-space", problem ? [problem] : []);
 }
 
 export async function checkFreePorts(ports: Partial<NodePorts>): Promise<CheckResult> {
   const problems: Problem[] = [];
-  for (const [purpose, port] of Object.entries(ports))
-    problems.push(...(await preflight("A port is in use", () => requireFreePort(port, purpose))));
+  for (const [purpose, port] of Object.entries(ports)) {
+    const problem = await portProblem(port, purpose);
+    if (problem) problems.push(problem);
+  }
   return resultOf("ports", problems);
 }
 
@@ -62,9 +62,8 @@ export async function checkFlushTime(
     samplesMs.push(performance.now() - startMs);
   }
   const medianMs = samplesMs.sort((a, b) => a - b)[flushSamples >> 1]!;
-  const slow = hasReplica ? slowDiskWarning(nodeName, medianMs) : undefined;
-  const problems = slow === undefined ? [] : [problemOf("failure", "The disk is slow", slow)];
-  return resultOf("flush-time", problems, `${medianMs.toFixed(1)} ms`);
+  const slow = hasReplica ? slowDiskProblem(nodeName, medianMs) : undefined;
+  return resultOf("flush-time", slow ? [slow] : [], `${medianMs.toFixed(1)} ms`);
 }
 
 function environmentProblems(): Problem[] {
@@ -74,15 +73,4 @@ function environmentProblems(): Problem[] {
     cause,
     nextStep: "Correct or remove the line.",
   }));
-}
-
-/** A preflight check throws "cause: next step". */
-async function preflight(title: string, check: () => void | Promise<void>): Promise<Problem[]> {
-  try {
-    await check();
-    return [];
-  } catch (error) {
-    if (!(error instanceof FatalError)) throw error;
-    return [problemOf("failure", title, error.message, { separator: ": " })];
-  }
 }

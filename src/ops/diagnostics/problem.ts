@@ -29,15 +29,15 @@ export function subjectOf(apiVersion: string, kind: string, { metadata }: Named)
 
 type Named = { metadata?: Pick<KubeObject["metadata"], "name" | "namespace"> };
 
-/** Splits a message of the form "cause; next step". */
+/** Splits a message of a node's status response, which has the released form "cause; next step". */
 export function problemOf(
   severity: Problem["severity"],
   title: string,
   message: string,
-  { separator = "; ", defaultNextStep = 'See "trivet status".' } = {},
+  { defaultNextStep = 'See "trivet status".' } = {},
 ): Problem {
-  const [cause = "", ...rest] = message.split(separator);
-  return { severity, title, cause, nextStep: rest.join(separator) || defaultNextStep };
+  const [cause = "", ...rest] = message.split("; ");
+  return { severity, title, cause, nextStep: rest.join("; ") || defaultNextStep };
 }
 
 export function failuresFirst(problems: readonly Problem[]): Problem[] {

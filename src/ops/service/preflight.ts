@@ -8,6 +8,7 @@ import { FatalError, hasCode } from "#lib/base/errors.ts";
 import { cgroupProblem } from "#lib/host/cgroups.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
+import type { Problem } from "#ops/diagnostics/problem.ts";
 
 export { findExecutable };
 
@@ -49,34 +50,45 @@ export async function installPackages(packages: string[], report?: (detail: stri
   if (child.exitCode !== 0) throw new Error(stderr.trim() || `failed to install ${packages.join(", ")}`);
 }
 
-/** Throws when the file system of the directory (or of its nearest existing parent) is nearly full. */
 export function requireDisk(directory: string): void {
-  let existing = directory;
-  while (!existsSync(existing)) existing = dirname(existing);
-  const { bavail, bsize } = statfsSync(existing);
-  if (bavail * bsize < diskBytesMin)
-    throw new FatalError(
-      "diskFull",
-      `${existing} has ${Math.floor((bavail * bsize) / 1048576)} MiB free, and a node needs ${diskBytesMin / 1048576} MiB: free some space and try again`,
-    );
+  const problem = diskProblem(directory);
+  if (problem) throw new FatalError("diskFull", `${problem.cause}: ${problem.nextStep}`);
 }
 
-/** Throws FatalError when something else listens on the port. */
+/** Checks the free space on the file system of the directory, or of its nearest existing parent. */
+export function diskProblem(directory: string): Problem | undefined {
+  if (!existsSync(directory)) return diskProblem(dirname(directory));
+  const { bavail, bsize } = statfsSync(directory);
+  if (bavail * bsize >= diskBytesMin) return undefined;
+  return {
+    severity: "failure",
+    title: "The disk is nearly full",
+    cause: `${directory} has ${Math.floor((bavail * bsize) / 1048576)} MiB free, and a node needs ${diskBytesMin / 1048576} MiB`,
+    nextStep: "free some space and try again",
+  };
+}
+
 export async function requireFreePort(port: number, purpose: string): Promise<void> {
-  await new Promise<void>((resolve, reject) => {
-    const server = createServer();
-    server.once("error", (cause) => {
-      reject(
-        hasCode(cause, "EADDRINUSE")
-          ? new FatalError(
-              "portTaken",
-              `port ${port} (${purpose}) is in use by another process${listenerHint(port)}: stop that process, or choose another port with --${purpose}-port`,
-            )
-          : cause,
-      );
-    });
-    server.listen({ port, host: "0.0.0.0", exclusive: true }, () => server.close(() => resolve()));
-  });
+  const problem = await portProblem(port, purpose);
+  if (problem) throw new FatalError("portTaken", `${problem.cause}: ${problem.nextStep}`);
+}
+
+/** Checks whether another process listens on the port. */
+export async function portProblem(port: number, purpose: string): Promise<Problem | undefined> {
+  const server = createServer().listen({ port, host: "0.0.0.0", exclusive: true });
+  try {
+    await once(server, "listening");
+    await once(server.close(), "close");
+    return undefined;
+  } catch (error) {
+    if (!hasCode(error, "EADDRINUSE")) throw error;
+    return {
+      severity: "failure",
+      title: "A port is in use",
+      cause: `port ${port} (${purpose}) is in use by another process${listenerHint(port)}`,
+      nextStep: `stop that process, or choose another port with --${purpose}-port`,
+    };
+  }
 }
 
 function listenerHint(port: number): string {
