@@ -1,7 +1,7 @@
 /** Tests `trivet check`, and that `status` and `enable` report what does not work, on a lab with injected faults. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync } from "node:fs";
+import { existsSync, mkdtempSync, rmdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -10,19 +10,20 @@ import type { CheckResult } from "#ops/check/result.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
 import { skipUnlessNginx } from "../addons/ingress/stage.ts";
-import { launcher, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { launcher, must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import type { Outcome } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 
-/** Returns the problems of each check that failed or was skipped. */
+/** Returns the problems of each check that did not pass. */
 function findingsOf({ code, stdout, stderr }: Outcome): Record<string, string> {
   assert.ok(stdout, stderr);
   const { ok, checks } = JSON.parse(stdout) as { ok: boolean; checks: CheckResult[] };
-  assert.deepEqual([code, ok], checks.some(({ status }) => status === "failed") ? [1, false] : [0, true]);
+  const isWell = checks.every(({ status }) => status === "passed" || status === "skipped");
+  assert.deepEqual([code, ok], isWell ? [0, true] : [1, false]);
   return Object.fromEntries(
     checks
       // The speed of the test machine's disk is not under test.
-      .filter(({ name, status }) => name !== "flush-time" && ["failed", "skipped"].includes(status))
+      .filter(({ name, status }) => name !== "flush-time" && status !== "passed")
       .map(({ name, problems }) => [
         name,
         problems.map((each) => `${each.cause} -> ${each.nextStep}`).join(),
@@ -39,6 +40,15 @@ test("check finds a port in use on a bare host, and creates nothing", { skip: sk
   await once(server, "listening");
   assert.match((await check())["ports"]!, /^port 10250 .* -> stop that process/);
   assert.ok(!existsSync(dataDir));
+});
+
+test("a warning makes check exit with 1", { skip: skipUnlessRoot }, async (t) => {
+  const dataDir = mkdtempSync("/var/lib/trivet-in-memory-");
+  await must("mount", ["-t", "tmpfs", "-o", "size=1g", "tmpfs", dataDir]);
+  t.after(() => must("umount", [dataDir]).then(() => rmdirSync(dataDir)));
+  const { code, stdout } = await run(launcher, ["check", "--data-dir", dataDir]);
+  assert.match(stdout, /^warning +platform\n.*tmpfs/m);
+  assert.equal(code, 1);
 });
 
 test(

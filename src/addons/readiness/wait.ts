@@ -3,7 +3,7 @@ import { waitUntil } from "#lib/async/wait.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
-import type { Problem } from "#ops/diagnostics/problem.ts";
+import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { createObstacleFinder } from "./obstacles.ts";
 import type { Obstacle } from "./obstacles.ts";
 
@@ -49,14 +49,22 @@ export async function waitForAddons(
   return obstacles;
 }
 
-export async function addonProblems(dataDir: string): Promise<Problem[]> {
+export async function addonProblems(dataDir: string): Promise<(Problem | Note)[]> {
   const enabled = (await listAddons(dataDir)).filter((each) => each.enabled).map(({ name }) => name);
   return (await waitForAddons(dataDir, enabled, { timeoutMs: gracePeriodMs })).map(
-    ({ addon, cause, kind }) => ({
-      severity: kind === "note" ? "warning" : "failure",
-      title: `The ${addon} add-on does not work`,
-      cause,
-      nextStep: `Fix the cause, and Trivet retries automatically. Otherwise run "trivet disable ${addon}".`,
-    }),
+    ({ addon, cause, kind }): Problem | Note =>
+      kind === "note"
+        ? {
+            severity: "note",
+            title: `A class of the ${addon} add-on is missing`,
+            cause,
+            nextStep: "If you did not delete the class on purpose, disable the add-on and enable it again.",
+          }
+        : {
+            severity: "failure",
+            title: `The ${addon} add-on does not work`,
+            cause,
+            nextStep: `Fix the cause, and Trivet retries automatically. Otherwise run "trivet disable ${addon}".`,
+          },
   );
 }

@@ -1,6 +1,7 @@
 /** `trivet check`: tests the host and, if it has a node, the cluster. */
 import { addonProblems } from "#addons/readiness/wait.ts";
 import { runChecks } from "#ops/check/check.ts";
+import { needsAttention } from "#ops/check/result.ts";
 import type { CheckResult } from "#ops/check/result.ts";
 import { requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import type { CommandContext } from "../shared/context.ts";
@@ -29,14 +30,15 @@ export async function checkCommand(
     checks.push(result);
     if (flags.format === "pretty") context.print(resultLines(result).join("\n"));
   }
-  const failed = checks.filter(({ status }) => status === "failed").map(({ name }) => name);
-  const ok = failed.length === 0;
+  const names = checks.filter(needsAttention).map(({ name }) => name);
+  const ok = names.length === 0;
   if (flags.format === "json") context.print(json({ ok, checks }));
-  else context.print(ok ? "\nno check failed" : `\nfailed checks: ${failed.join(", ")}`);
+  else context.print(ok ? "\nno problems found" : `\nchecks with problems: ${names.join(", ")}`);
   if (!ok) process.exitCode = 1;
 }
 
-function resultLines({ name, status, detail, problems }: CheckResult): string[] {
+function resultLines({ name, status, detail, problems, notes = [] }: CheckResult): string[] {
   const summary = `${status.padEnd(8)} ${name}${detail === undefined ? "" : ` (${detail})`}`;
-  return [printable([summary]), ...problems.flatMap(describeProblem)];
+  const findings = [...problems, ...notes.map((each) => ({ ...each, title: `note: ${each.title}` }))];
+  return [printable([summary]), ...findings.flatMap(describeProblem)];
 }

@@ -7,7 +7,7 @@ import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import type { Settings } from "#ops/config/settings.ts";
 import { statusProblems } from "#ops/diagnostics/datastore.ts";
 import { objectProblems } from "#ops/diagnostics/objects.ts";
-import type { Problem } from "#ops/diagnostics/problem.ts";
+import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-control.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { readStatus } from "#ops/status/node-status.ts";
@@ -26,7 +26,7 @@ export interface CheckOptions {
   timeoutMs: number;
   /** Aborting stops the test pods. */
   signal: AbortSignal;
-  addonProblems(dataDir: string): Promise<Problem[]>;
+  addonProblems(dataDir: string): Promise<(Problem | Note)[]>;
 }
 
 export async function* runChecks(options: CheckOptions): AsyncGenerator<CheckResult> {
@@ -74,8 +74,7 @@ function checkCluster({ settings }: NodeIdentity, options: CheckOptions): Promis
   return withAdminClient(dataDir, async (client) => {
     const { items: nodes } = await client.list<Node>(core("nodes"));
     const problems = [
-      // An offline member or a failing backup does not stop the cluster, but not all is well either.
-      ...statusProblems(await readStatus(dataDir)).map((each): Problem => ({ ...each, severity: "failure" })),
+      ...statusProblems(await readStatus(dataDir)),
       ...objectProblems({ nodes, pods: [], deployments: [], claims: [], storageClasses: [] }, Date.now()),
     ];
     const nodeNames = nodes.filter(isReadyTrivetNode).map(({ metadata }) => metadata.name!);

@@ -23,6 +23,11 @@ export interface Problem {
   alike?: number;
 }
 
+/** A supported limit that needs no action. `nextStep` says how to lift it. */
+export interface Note extends Omit<Problem, "severity"> {
+  severity: "note";
+}
+
 export function subjectOf(apiVersion: string, kind: string, { metadata }: Named): Subject {
   return { apiVersion, kind, namespace: metadata?.namespace, name: metadata?.name ?? "" };
 }
@@ -40,6 +45,6 @@ export function problemOf(
   return { severity, title, cause, nextStep: rest.join("; ") || defaultNextStep };
 }
 
-export function failuresFirst(problems: readonly Problem[]): Problem[] {
-  return problems.toSorted((a, b) => Number(a.severity === "warning") - Number(b.severity === "warning"));
+export function failuresFirst<T extends Problem | Note>(problems: readonly T[]): T[] {
+  return problems.toSorted((a, b) => Number(a.severity !== "failure") - Number(b.severity !== "failure"));
 }

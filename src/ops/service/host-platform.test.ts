@@ -90,15 +90,15 @@ test("an unprivileged container depends on its host for br_netfilter", async () 
     "proc/1/environ": "TERM=linux\0container=podman\0",
     "proc/self/uid_map": "0 100000 65536\n",
   };
-  assert.match(await problemsWith(files), /^failure: .*modprobe br_netfilter.*\nwarning: .*unprivileged/);
+  assert.match(await problemsWith(files), /^failure: .*modprobe br_netfilter.*\nnote: .*unprivileged/);
   assert.match(
     await problemsWith({ ...files, "proc/sys/net/bridge/bridge-nf-call-iptables": "1" }),
-    /^warning: .*$/,
+    /^note: .*$/,
   );
 });
 
 test("security modules are reported only while they restrict the node", async () => {
-  assert.match(await problemsWith({ "sys/fs/selinux/enforce": "1" }), /^warning: SELinux is enforcing/);
+  assert.match(await problemsWith({ "sys/fs/selinux/enforce": "1" }), /^note: SELinux is enforcing/);
   assert.equal(await problemsWith({ "sys/fs/selinux/enforce": "0" }), "");
   const files = { "sys/kernel/security/apparmor/profiles": "runc (unconfined)\ntar (enforce)\n" };
   const [, rule = ""] = /^warning: AppArmor confines tar.*? "(.*?)"/.exec(await problemsWith(files)) ?? [];
@@ -111,6 +111,18 @@ test("only a file system without owners and links is a failure", () => {
     ["ext4", "zfs", "overlay", "nfs4", "tmpfs", "exfat"].map(
       (type) => fileSystemProblems("/data", type)[0]?.severity,
     ),
-    [undefined, undefined, "warning", "warning", "warning", "failure"],
+    [undefined, undefined, "note", "warning", "warning", "failure"],
   );
+});
+
+test("a container's PID limit is a failure if no pod fits, and a note if few do", async () => {
+  for (const cgroup of ["sys/fs/cgroup", "sys/fs/cgroup/pids"]) {
+    const withPids = (max: string, current: number) =>
+      problemsWith({ [`${cgroup}/pids.max`]: `${max}\n`, [`${cgroup}/pids.current`]: `${current}\n` });
+    assert.match(await withPids("100", 12), /^failure: .* 12 of its 100 .*--pids-limit/);
+    assert.match(await withPids("8192", 8190), /^failure: .* 8190 of its 8192 /);
+    assert.match(await withPids("2048", 12), /^note: .* about 96 more small pods.*--pids-limit/);
+    assert.equal(await withPids("8192", 12), "");
+    assert.equal(await withPids("max", 12), "");
+  }
 });

@@ -11,7 +11,7 @@ import { readKernelFile } from "#lib/host/kernel-file.ts";
 import { executableDirectories } from "#lib/host/paths.ts";
 import { areSandboxSysctlsDenied } from "#node/kubelet/sandbox-sysctls.ts";
 import { failuresFirst } from "#ops/diagnostics/problem.ts";
-import type { Problem } from "#ops/diagnostics/problem.ts";
+import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { kernelProblems } from "./host-kernel.ts";
 
 export interface PlatformOptions {
@@ -21,17 +21,23 @@ export interface PlatformOptions {
   root?: string;
 }
 
+/** Threads count as PIDs. These are rough numbers for a node with containerd, and for a small pod with its shim. */
+const pidsPerNode = 128;
+const pidsPerPod = 20;
+const defaultMaxPods = 110;
+
 /** Needs root. The data directory need not exist. A failure means that the node cannot run pods. */
 export async function platformProblems(
   dataDir: string,
   { cni = readIdentity(dataDir)?.settings.cni, root = "/" }: PlatformOptions = {},
-): Promise<Problem[]> {
+): Promise<(Problem | Note)[]> {
   const confinement = await readConfinement(root);
   // Most other findings would be consequences of this one.
   const denied = await privilegeProblem(confinement, root);
   if (denied) return [denied];
   return failuresFirst([
     ...(cni === "none" ? [] : await kernelProblems(confinement, root)),
+    ...(await pidLimitProblems(root)),
     ...(await Array.fromAsync(containerProblems(confinement))),
     ...(await Array.fromAsync(securityModuleProblems(root))),
     ...fileSystemProblems(dataDir, fileSystemOf(dataDir)),
@@ -39,17 +45,17 @@ export async function platformProblems(
 }
 
 /** `type` is the name of the file system in the mount table. */
-export function fileSystemProblems(dataDir: string, type: string): Problem[] {
+export function fileSystemProblems(dataDir: string, type: string): (Problem | Note)[] {
   const title = `${dataDir} is on a file system of type ${type}`;
   const nextStep = `Mount a volume or a local ext4, XFS or Btrfs file system at ${dataDir}, or choose another --data-dir.`;
-  const problem = (severity: Problem["severity"], cause: string): Problem[] => [
+  const problem = (severity: (Problem | Note)["severity"], cause: string): (Problem | Note)[] => [
     { severity, title, cause, nextStep },
   ];
   if (/^(vfat|exfat|msdos)$/.test(type))
     return problem("failure", "It cannot store the owners, links and sockets that a node needs.");
   if (/^(overlay|fuse\.fuse-overlayfs|ecryptfs)$/.test(type))
     return problem(
-      "warning",
+      "note",
       "Each image layer and container is a full copy there, which takes more time and space.",
     );
   if (/^(nfs4?|cifs|smb3|9p|virtiofs|vboxsf|ceph|fuse.*)$/.test(type))
@@ -84,10 +90,10 @@ async function privilegeProblem(confinement: Confinement, root: string): Promise
   };
 }
 
-async function* containerProblems(confinement: Confinement): AsyncGenerator<Problem> {
+async function* containerProblems(confinement: Confinement): AsyncGenerator<Problem | Note> {
   if (confinement.isInUserNamespace)
     yield {
-      severity: "warning",
+      severity: "note",
       title: "This is an unprivileged container",
       cause:
         "In a user namespace, local volumes have no size limit, block and replicated volumes are unavailable, and privileged pods may fail.",
@@ -103,11 +109,37 @@ async function* containerProblems(confinement: Confinement): AsyncGenerator<Prob
     };
 }
 
-async function* securityModuleProblems(root: string): AsyncGenerator<Problem> {
+/** In a container, the root of the cgroup tree also holds the pods. A machine's own root cgroup has no limit. */
+async function pidLimitProblems(root: string): Promise<(Problem | Note)[]> {
+  const read = async (file: string): Promise<number> =>
+    Number.parseInt(
+      (await readKernelFile(join(root, "sys/fs/cgroup", file))) ||
+        (await readKernelFile(join(root, "sys/fs/cgroup/pids", file))),
+    );
+  const [limit, used] = [await read("pids.max"), await read("pids.current")];
+  const pods = Math.floor((limit - Math.max(used, pidsPerNode)) / pidsPerPod);
+  if (Number.isNaN(pods) || pods >= defaultMaxPods) return [];
+  const usage = `The container uses ${used} of its ${limit} processes and threads`;
+  const nextStep =
+    'Raise the limit: "--pids-limit -1" in Docker and Podman, "limits.processes" in LXD and Incus, or "lxc.cgroup2.pids.max" in LXC and Proxmox.';
+  const title = "The container has a PID limit";
+  return pods < 1
+    ? [{ severity: "failure", title, cause: `${usage}, which leaves too few to start pods.`, nextStep }]
+    : [
+        {
+          severity: "note",
+          title,
+          cause: `${usage}, which leaves enough for about ${pods} more small pods.`,
+          nextStep,
+        },
+      ];
+}
+
+async function* securityModuleProblems(root: string): AsyncGenerator<Problem | Note> {
   const read = (path: string): Promise<string> => readKernelFile(join(root, path));
   if ((await read("sys/fs/selinux/enforce")).startsWith("1"))
     yield {
-      severity: "warning",
+      severity: "note",
       title: "SELinux is enforcing",
       cause:
         "Trivet has no SELinux policy and is untested with one. SELinux does not confine its pods, and may deny operations of the node.",

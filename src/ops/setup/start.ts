@@ -26,7 +26,7 @@ import { installKubeconfig, kubectlUsers } from "#ops/admin-client/user-kubeconf
 import { installPackages, requireCgroups, requireDisk, requireFreePort } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
-import type { Problem } from "#ops/diagnostics/problem.ts";
+import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { sandboxProblem, waitReady } from "#ops/status/readiness.ts";
@@ -72,12 +72,16 @@ export async function prepareHost(context: OperationContext, dataDir: string, cn
 }
 
 /** A failure prevents a new node. An existing node may have worked despite it, so its test sandbox decides. */
-function reportProblems(context: OperationContext, dataDir: string, problems: readonly Problem[]): void {
+function reportProblems(
+  context: OperationContext,
+  dataDir: string,
+  problems: readonly (Problem | Note)[],
+): void {
   for (const { severity, title, cause, nextStep } of problems) {
     const message = `${title}: ${cause} ${nextStep}`;
     if (severity === "failure" && !existsSync(nodePaths(dataDir).agent))
       throw new FatalError("unsupported", message);
-    context.progress.line(`  warning: ${message}`);
+    context.progress.line(`  ${severity === "note" ? "note" : "warning"}: ${message}`);
   }
 }
 
