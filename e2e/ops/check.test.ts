@@ -102,7 +102,7 @@ test(
       },
     );
 
-    await t.test("enable returns when the add-on works, or names what is in the way", async () => {
+    await t.test("up and enable return when the add-on works, or name what is in the way", async () => {
       assert.equal((await lab.exec("n1", "enable", "metrics")).code, 0);
       assert.match(await kubectl.ok(["top", "nodes"]), /^n1 +\d+m.*\nn2 +\d+m/m);
 
@@ -117,6 +117,11 @@ test(
       await pod("mapped", { nodeName: "n1" }, { ports: [{ containerPort: 8080, hostPort: 443 }] });
       await pod("listening", { nodeName: "n2", hostNetwork: true }, { env: [{ name: "PORT", value: "80" }] });
       await kubectl.ok(["wait", "--for=condition=Ready", "pod/mapped", "pod/listening"]);
+      for (const attempt of ["first", "repeated"]) {
+        const { code, stdout, stderr } = await lab.exec("n1", "up", "--addons=ingress");
+        assert.equal(code, 1, `the ${attempt} attempt printed: ${stdout}`);
+        assert.match(stderr, /^trivet: the node is up, but .*ingress: node n1: pod default\/mapped/m);
+      }
       for (const [name, cause] of [
         ["listening", /node n2: .*port 80/],
         ["mapped", /node n1: pod default\/mapped .* port 443/],
@@ -127,6 +132,7 @@ test(
         await kubectl.ok(["delete", "pod", name, "--now"]);
       }
       assert.equal((await lab.exec("n1", "enable", "ingress")).code, 0);
+      assert.equal((await lab.exec("n1", "up", "--addons=ingress")).code, 0);
       for (const { address } of lab.nodes) assert.equal((await fetch(`http://${address}`)).status, 404);
     });
   },

@@ -1,5 +1,7 @@
 /** Implements `trivet up` and `trivet join`. */
+import { readIdentity } from "#cluster/state/identity.ts";
 import { isOnPath } from "#release/tools/links.ts";
+import { defaultTimeoutSeconds } from "#ops/config/settings.ts";
 import { findExecutable, requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import { readSettingsInput } from "#ops/setup/settings-input.ts";
 import { joinNode, setUpNode } from "#ops/setup/up.ts";
@@ -8,6 +10,7 @@ import { customAddons } from "#addons/installer/setting-group.ts";
 import type { CommandContext } from "../shared/context.ts";
 import type { RoleFlags } from "../shared/flags.ts";
 import { roleOf, settingsFromFlags } from "../shared/flags.ts";
+import { printable } from "../shared/output.ts";
 
 interface SetupFlags extends RoleFlags {
   dataDir: string;
@@ -18,7 +21,10 @@ interface SetupFlags extends RoleFlags {
 export async function upCommand(context: CommandContext, flags: SetupFlags): Promise<void> {
   requireLinux();
   if (!flags.dryRun) requireRoot("up");
-  printOutcome(context, await setUpNode(buildRequest(context, flags)));
+  const request = buildRequest(context, flags);
+  const outcome = await setUpNode(request);
+  if (request.start && (outcome.kind === "up" || outcome.kind === "done")) await verifyAddons(request);
+  printOutcome(context, outcome);
 }
 
 export async function joinCommand(context: CommandContext, target: string, flags: SetupFlags): Promise<void> {
@@ -39,6 +45,21 @@ function buildRequest(context: CommandContext, flags: SetupFlags): SetupRequest 
     context.print([title, ...changes.flatMap(({ difference }) => difference.lines)].join("\n  "));
   };
   return { context, dataDir, input, start, dryRun, onPlan, addonGroups: [customAddons] };
+}
+
+/** Includes unchanged entries, so that repeating a failed command fails until the cause is gone. */
+async function verifyAddons({ context, dataDir, input }: SetupRequest): Promise<void> {
+  const { addons = {}, timeout = defaultTimeoutSeconds.ready } = input.all;
+  const names = Object.keys(addons).filter((name) => addons[name]);
+  if (names.length === 0 || readIdentity(dataDir)?.role !== "control-plane") return;
+  const { requireWorkingAddons } = await import("#addons/readiness/wait.ts");
+  await context.progress.step("waiting until the add-ons work", async (report) => {
+    await requireWorkingAddons(dataDir, names, {
+      timeoutMs: timeout * 1000,
+      report: (line) => report(printable([line])),
+    });
+    return "done";
+  });
 }
 
 function printOutcome(context: CommandContext, outcome: SetupOutcome): void {
