@@ -13,6 +13,7 @@ import {
 import { requireNotRegistryPrimary } from "#addons/registry/admin-client.ts";
 import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
 import { lastCopyPolicy, roleOf } from "../shared/flags.ts";
+import { trivetCommandElsewhere } from "../shared/hints.ts";
 import { json } from "../shared/output.ts";
 
 export async function addNodeCommand(
@@ -31,7 +32,7 @@ export async function addNodeCommand(
       ? await createJoinToken(flags.dataDir, role, Math.ceil(flags.ttl))
       : await createChosenToken(flags.dataDir, role, flags);
   const uses = (flags.tokenTtl ?? -1) < 0 ? "once" : "repeatedly";
-  const roleFlag = role === "control-plane" ? "" : ` --${role}`;
+  const join = `${trivetCommandElsewhere(context.launcher)} join${role === "control-plane" ? "" : ` --${role}`}`;
   if (flags.format === "json") context.print(json({ invitations: joinTokens, role, expiresAt }));
   else if (flags.format === "short") context.print(joinTokens[0] ?? "");
   else if (flags.tokenTtl === 0) context.print("the token has expired, and admits no more nodes");
@@ -40,11 +41,11 @@ export async function addNodeCommand(
       [
         `Run this on the new node (the token can be used ${uses}, and expires at ${expiresAt}):`,
         "",
-        `  sudo ./trivet join${roleFlag} ${joinTokens[0] ?? ""}`,
+        `  ${join} ${joinTokens[0] ?? ""}`,
         ...(joinTokens.length > 1
           ? ["", "If the new node cannot reach that address, use one of these:"]
           : []),
-        ...joinTokens.slice(1).map((each) => `  sudo ./trivet join${roleFlag} ${each}`),
+        ...joinTokens.slice(1).map((each) => `  ${join} ${each}`),
       ].join("\n"),
     );
 }

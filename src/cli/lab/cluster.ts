@@ -9,6 +9,7 @@ import { defaultLabDir } from "#ops/lab/lab.ts";
 import type { HostStatus, Lab } from "#ops/lab/lab.ts";
 import { parsePodFailover } from "#ops/setup/pod-failover-time.ts";
 import type { CommandContext } from "../shared/context.ts";
+import { trivetCommand } from "../shared/hints.ts";
 import { table } from "../shared/output.ts";
 
 interface UpFlags {
@@ -47,6 +48,7 @@ export async function labUpCommand(
     timeoutSeconds: flags.timeout,
     progress: (message) => context.progress.line(message),
   });
+  const trivet = trivetCommand(context.launcher);
   if (flags.format === "json") context.print(JSON.stringify(summary));
   else
     context.print(
@@ -57,10 +59,10 @@ export async function labUpCommand(
         "Next steps:",
         `  export KUBECONFIG=${summary.kubeconfig}`,
         "  kubectl get nodes",
-        `  ${context.launcher} lab exec n1 -- trivet status`,
-        `  ${context.launcher} lab drill --samples    shows what applications see when a node loses power`,
-        `  ${context.launcher} lab kill n1     kills a node to test failover; "lab start n1" restarts it`,
-        `  ${context.launcher} lab down        removes everything`,
+        `  ${trivet} lab exec n1 -- trivet status`,
+        `  ${trivet} lab drill --samples    shows what applications see when a node loses power`,
+        `  ${trivet} lab kill n1     kills a node to test failover; "lab start n1" restarts it`,
+        `  ${trivet} lab down        removes everything`,
       ].join("\n"),
     );
 }

@@ -5,6 +5,7 @@ import type { Client } from "#kube/client/types.ts";
 import { requireRunningNode, withConnection } from "#ops/admin-client/node-access.ts";
 import { deployDemo, removeDemo } from "#ops/setup/demo.ts";
 import type { CommandContext } from "../shared/context.ts";
+import { dataDirFlag, shellWord, trivetCommand } from "../shared/hints.ts";
 
 export async function demoCommand(
   context: CommandContext,
@@ -16,7 +17,12 @@ export async function demoCommand(
   const work = async (client: Client) => {
     if (flags.remove) return removeDemo(context, client);
     const url = await deployDemo(context, client, timeoutMs);
-    context.print(`\nThe demo is available at ${url}\nRemove it with: ${context.launcher} demo --remove`);
+    const target =
+      flags.kubeconfig === undefined
+        ? dataDirFlag(flags.dataDir)
+        : ` --kubeconfig ${shellWord(flags.kubeconfig)}`;
+    const removal = `${trivetCommand(context.launcher)} demo --remove${target}`;
+    context.print(`\nThe demo is available at ${url}\nRemove it with: ${removal}`);
   };
   await withConnection(transport, work, { deadlineMs: timeoutMs });
 }

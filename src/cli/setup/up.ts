@@ -1,6 +1,5 @@
 /** Implements `trivet up` and `trivet join`. */
 import { readIdentity } from "#cluster/state/identity.ts";
-import { isOnPath } from "#release/tools/links.ts";
 import { defaultTimeoutSeconds } from "#ops/config/settings.ts";
 import { findExecutable, requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import { readSettingsInput } from "#ops/setup/settings-input.ts";
@@ -10,6 +9,7 @@ import { customAddons } from "#addons/installer/setting-group.ts";
 import type { CommandContext } from "../shared/context.ts";
 import type { RoleFlags } from "../shared/flags.ts";
 import { roleOf, settingsFromFlags } from "../shared/flags.ts";
+import { dataDirFlag, trivetCommand } from "../shared/hints.ts";
 import { printable } from "../shared/output.ts";
 
 interface SetupFlags extends RoleFlags {
@@ -24,14 +24,14 @@ export async function upCommand(context: CommandContext, flags: SetupFlags): Pro
   const request = buildRequest(context, flags);
   const outcome = await setUpNode(request);
   if (request.start && (outcome.kind === "up" || outcome.kind === "done")) await verifyAddons(request);
-  printOutcome(context, outcome);
+  printOutcome(context, flags.dataDir, outcome);
 }
 
 export async function joinCommand(context: CommandContext, target: string, flags: SetupFlags): Promise<void> {
   requireLinux();
   requireRoot("join");
   const withRole = { ...flags, ...((flags.worker || flags.witness) && { role: roleOf(flags) }) };
-  printOutcome(context, await joinNode(buildRequest(context, withRole), target));
+  printOutcome(context, flags.dataDir, await joinNode(buildRequest(context, withRole), target));
 }
 
 function buildRequest(context: CommandContext, flags: SetupFlags): SetupRequest {
@@ -62,8 +62,8 @@ async function verifyAddons({ context, dataDir, input }: SetupRequest): Promise<
   });
 }
 
-function printOutcome(context: CommandContext, outcome: SetupOutcome): void {
-  if (outcome.kind === "up") printNextSteps(context, outcome.kubeconfig);
+function printOutcome(context: CommandContext, dataDir: string, outcome: SetupOutcome): void {
+  if (outcome.kind === "up") printNextSteps(context, dataDir, outcome.kubeconfig);
   else if (outcome.kind === "joined")
     context.print(`node ${outcome.name} has joined the cluster; see "trivet status"`);
   else if (outcome.kind === "would-create") {
@@ -78,8 +78,9 @@ function printOutcome(context: CommandContext, outcome: SetupOutcome): void {
   }
 }
 
-function printNextSteps(context: CommandContext, kubeconfig: string): void {
-  const trivet = `${process.env["SUDO_USER"] ? "sudo " : ""}${isOnPath(context.launcher) ? "trivet" : context.launcher}`;
+function printNextSteps(context: CommandContext, dataDir: string, kubeconfig: string): void {
+  const trivet = trivetCommand(context.launcher);
+  const flag = dataDirFlag(dataDir);
   const kubectl = findExecutable("kubectl") === undefined ? `${trivet} kubectl` : "kubectl";
   context.print(
     [
@@ -87,9 +88,9 @@ function printNextSteps(context: CommandContext, kubeconfig: string): void {
       "Trivet is up. Next steps:",
       ...(kubeconfig.endsWith("/.kube/config") ? [] : [`  export KUBECONFIG=${kubeconfig}`]),
       `  ${kubectl} get nodes -o wide`,
-      `  ${trivet} demo          deploy a small web application that needs no registry`,
-      `  ${trivet} add-node      add a node; three nodes make the cluster highly available`,
-      `  ${trivet} status`,
+      `  ${trivet} demo${flag}          deploy a small web application that needs no registry`,
+      `  ${trivet} add-node${flag}      add a node; three nodes make the cluster highly available`,
+      `  ${trivet} status${flag}`,
     ].join("\n"),
   );
 }
