@@ -25,7 +25,7 @@ test("line ends, byte order marks, quotes and comments do not change the values"
 });
 
 test("a proxy's password arrives unchanged", () => {
-  for (const password of ["p#ss", "pa$word", "a/b?c@d", "100%", "grün", "it's"]) {
+  for (const password of ["p#ss", "pa$word", "a/b?c@d", "100%", "grün", "it's", "a;b=c", "a\\b"]) {
     const { variables } = read(`http_proxy=http://me:${password}@proxy:3128\nhttps_proxy=$http_proxy`);
     const url = new URL(variables["https_proxy"]!);
     assert.deepEqual([decodeURIComponent(url.password), url.host], [password, "proxy:3128"]);
@@ -36,6 +36,11 @@ test("references are expanded outside single quotes", () => {
   assert.deepEqual(read(`A=1\nB="\${A}0,$A"\nC='$A'`).variables, { A: "1", B: "10,1", C: "$A" });
 });
 
+test("shell syntax is literal in single quotes", () => {
+  const { variables } = read(`A='1 B=2; \\$x'\nB="1 C=2;"\nTRIVET_CONTAINERD="host"`);
+  assert.deepEqual(variables, { A: "1 B=2; \\$x", B: "1 C=2;", TRIVET_CONTAINERD: "host" });
+});
+
 test("an invalid line is reported without its value, and the others apply", () => {
   for (const line of [
     "B secret",
@@ -44,7 +49,15 @@ test("an invalid line is reported without its value, and the others apply", () =
     "B=$(secret)",
     "B=`secret`",
     "B=“secret”",
+    "B=„secret“",
     "B=\0",
+    "export B=secret D=4",
+    "B=secret; export B",
+    "B=secret;",
+    "B=secret\\",
+    'B="http://me:\\$secret@proxy"',
+    "TRIVET_CONTAINERD=secret",
+    "TRIVET_CONTAINERD=Host",
   ]) {
     const { variables, errors } = read(`A=1\n${line}\nC=3`);
     assert.deepEqual(variables, { A: "1", C: "3" }, line);

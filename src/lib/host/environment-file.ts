@@ -12,7 +12,12 @@ export interface EnvironmentFile {
 
 const assignment = /^(?:export\s+)?([A-Za-z_]\w*)\s*=(.*)$/;
 const commentOrExport = /^(?:#.*|export(?:\s+\w+)+)?$/;
-const valueAndComment = /^\s*?(?:'(?<literal>[^']*)'|"(?<quoted>[^"]*)"|(?<bare>|[^\s"'`“‘].*?))(?:\s+#.*)?$/;
+const valueAndComment =
+  /^\s*?(?:'(?<literal>[^']*)'|"(?<quoted>[^"]*)"|(?<bare>|[^\s"'`“”„‘’‚«»].*?))(?:\s+#.*)?$/;
+/** A shell would read a second assignment or command here. */
+const secondStatement = /\s\w+=|;(\s|$)/;
+/** A backslash before a letter or digit is literal, as in DOMAIN\user. */
+const shellEscape = /\\(?![\p{L}\d])/u;
 const reference = /\$(?:([A-Za-z_]\w*)|\{([^}]*)\}|\()/g;
 
 /** A missing file has no variables. Neither has a file that only root may read, for other users. */
@@ -51,7 +56,18 @@ function parseAssignment(line: string, earlier: ReadonlyMap<string, string>): [n
   if (name === undefined) throw new SyntaxError("expected NAME=VALUE");
   const parts = valueAndComment.exec(rest)?.groups;
   if (parts === undefined) throw new SyntaxError(`the value of ${name} has unbalanced or unsupported quotes`);
-  const value = parts["literal"] ?? expand(parts["quoted"] ?? parts["bare"]!, earlier);
+  const { literal, quoted, bare = "" } = parts;
+  if (secondStatement.test(bare))
+    throw new SyntaxError(
+      `expected one NAME=VALUE per line, without ";"; otherwise put the value of ${name} in quotes`,
+    );
+  if (shellEscape.test(quoted ?? bare))
+    throw new SyntaxError(
+      `"\\" is not an escape character; write the value of ${name} on one line, in single quotes`,
+    );
+  const value = literal ?? expand(quoted ?? bare, earlier);
+  if (name === "TRIVET_CONTAINERD" && value !== "host" && value !== "")
+    throw new SyntaxError(`${name} must be "host" or empty`);
   return [name, /^https?_proxy$/i.test(name) ? escapeUserInfo(value) : value];
 }
 

@@ -12,7 +12,13 @@ import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-cont
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import { readinessProblem } from "#ops/status/readiness.ts";
-import { checkFlushTime, checkFreePorts, checkFreeSpace, checkPodRequirements } from "./host.ts";
+import {
+  checkEnvironment,
+  checkFlushTime,
+  checkFreePorts,
+  checkFreeSpace,
+  checkPodRequirements,
+} from "./host.ts";
 import { aborted, failure, resultOf, skipped } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 import { core } from "./test-namespace.ts";
@@ -34,6 +40,7 @@ export async function* runChecks(options: CheckOptions): AsyncGenerator<CheckRes
   const identity = readIdentity(dataDir);
   const { role, ports, settings } = identity ?? plannedNode(options);
   if (role !== "witness") yield* await attempt("platform", checkPodRequirements(dataDir, settings.cni));
+  yield* await attempt("environment", checkEnvironment());
   yield* await attempt("free-space", checkFreeSpace(dataDir));
   if (!isStarted(dataDir))
     yield* await attempt("ports", checkFreePorts(role === "witness" ? { peer: ports.peer } : ports));

@@ -1,15 +1,17 @@
 /** The checks of `trivet check` that concern the local host. Only the flush test writes a file. */
 import { open, unlink } from "node:fs/promises";
 import { join } from "node:path";
+import { errorMessage } from "#lib/base/errors.ts";
 import { missingControllers } from "#lib/host/cgroups.ts";
-import { readEnvironmentFile } from "#lib/host/environment-file.ts";
+import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
+import { proxyFor } from "#lib/http/proxy-rules.ts";
 import type { NodePorts } from "#cluster/state/identity.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
 import { slowDiskProblem } from "#ops/diagnostics/slow-disk.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
 import { diskProblem, portProblem } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
-import { resultOf } from "./result.ts";
+import { failure, resultOf } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 
 const flushSamples = 5;
@@ -27,7 +29,6 @@ export async function checkPodRequirements(dataDir: string, cni: string | undefi
       programs.length === 0 && missing.length > 0 ? `"trivet up" installs ${missing.join(", ")}` : undefined,
     ),
     resultOf("platform", platform),
-    resultOf("environment", environmentProblems()),
   ];
 }
 
@@ -66,11 +67,18 @@ export async function checkFlushTime(
   return resultOf("flush-time", slow ? [slow] : [], `${medianMs.toFixed(1)} ms`);
 }
 
-function environmentProblems(): Problem[] {
-  return readEnvironmentFile().errors.map((cause) => ({
-    severity: "failure",
-    title: "A variable is invalid",
-    cause,
-    nextStep: "Correct or remove the line.",
-  }));
+export async function checkEnvironment(path = environmentFile): Promise<CheckResult> {
+  const { variables, errors } = readEnvironmentFile(path);
+  for (const [name, value] of Object.entries(variables).filter(([each]) => /^https?_proxy$/i.test(each))) {
+    try {
+      // This only parses the value.
+      proxyFor(new URL(`${name.split("_")[0]}://registry.invalid`), { [name]: value });
+    } catch (error) {
+      errors.push(`${path}: ${errorMessage(error)}`);
+    }
+  }
+  return resultOf(
+    "environment",
+    errors.map((cause) => failure("A variable is invalid", cause, "Correct or remove the line.")),
+  );
 }
