@@ -13,8 +13,8 @@ function node(name: string, fencing?: { status: string; reason?: string; message
   ];
   return {
     metadata: { name, annotations: { [portsAnnotation]: '{"80":""}' } },
-    status: { conditions, nodeInfo: { kubeletVersion: "v1.36.0+trivet" } },
-  } as Node;
+    status: { conditions, nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } },
+  } as unknown as Node;
 }
 
 function pod(name: string, hostPort: number): Pod {

@@ -46,7 +46,7 @@ const checks = new Map<string, (cluster: Cluster) => Finding[] | Promise<Finding
   ["storage", (cluster) => checkClasses(cluster, "StorageClass", ["local"])],
 ]);
 
-/** Returns a function that checks the add-ons in `names` at each poll. Its argument is the local node's list. */
+/** Returns a function that checks the enabled add-ons among `names`. Its argument is the local node's list. */
 export function createObstacleFinder(
   client: Client,
   names: readonly string[],
@@ -61,7 +61,7 @@ export function createObstacleFinder(
       podsOnProxyPorts: async () => (pods = await listPodsOnProxyPorts(client, pods)),
     };
     const obstacles: Obstacle[] = [];
-    for (const { name, trouble } of addons.filter((each) => names.includes(each.name))) {
+    for (const { name, trouble } of addons.filter((each) => each.enabled && names.includes(each.name))) {
       const findings = trouble ? [fault(trouble)] : ((await checks.get(name)?.(cluster)) ?? []);
       obstacles.push(...findings.map((each) => ({ addon: name, ...each })));
     }

@@ -49,24 +49,8 @@ export async function waitForAddons(
   return obstacles;
 }
 
-/** Waits for those of `names` that are enabled, and throws with the causes if one does not work. */
-export async function requireWorkingAddons(
-  dataDir: string,
-  names: readonly string[],
-  options: { timeoutMs: number; report: (line: string) => void },
-): Promise<void> {
-  const enabled = (await enabledAddons(dataDir)).filter((name) => names.includes(name));
-  const found = await waitForAddons(dataDir, enabled, options);
-  const lines = found.filter(({ kind }) => kind !== "note").map(({ addon, cause }) => `${addon}: ${cause}`);
-  for (const { kind, cause } of found) if (kind === "note") options.report(`warning: ${cause}`);
-  if (lines.length > 0)
-    throw new Error(
-      `the node is up, but not all add-ons work yet: ${lines.join("; ")} (the cluster keeps retrying)`,
-    );
-}
-
 export async function addonProblems(dataDir: string): Promise<(Problem | Note)[]> {
-  const enabled = await enabledAddons(dataDir);
+  const enabled = (await listAddons(dataDir)).filter((each) => each.enabled).map(({ name }) => name);
   return (await waitForAddons(dataDir, enabled, { timeoutMs: gracePeriodMs })).map(
     ({ addon, cause, kind }): Problem | Note =>
       kind === "note"
@@ -83,8 +67,4 @@ export async function addonProblems(dataDir: string): Promise<(Problem | Note)[]
             nextStep: `Fix the cause, and Trivet retries automatically. Otherwise run "trivet disable ${addon}".`,
           },
   );
-}
-
-async function enabledAddons(dataDir: string): Promise<string[]> {
-  return (await listAddons(dataDir)).filter((each) => each.enabled).map(({ name }) => name);
 }

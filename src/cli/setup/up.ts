@@ -52,12 +52,18 @@ async function verifyAddons({ context, dataDir, input }: SetupRequest): Promise<
   const { addons = {}, timeout = defaultTimeoutSeconds.ready } = input.all;
   const names = Object.keys(addons).filter((name) => addons[name]);
   if (names.length === 0 || readIdentity(dataDir)?.role !== "control-plane") return;
-  const { requireWorkingAddons } = await import("#addons/readiness/wait.ts");
-  await context.progress.step("waiting until the add-ons work", async (report) => {
-    await requireWorkingAddons(dataDir, names, {
-      timeoutMs: timeout * 1000,
-      report: (line) => report(printable([line])),
-    });
+  const { waitForAddons } = await import("#addons/readiness/wait.ts");
+  await context.progress.step("waiting until the add-ons work", async (reportRaw) => {
+    const report = (line: string): void => reportRaw(printable([line]));
+    const found = await waitForAddons(dataDir, names, { timeoutMs: timeout * 1000, report });
+    for (const { kind, cause } of found) if (kind === "note") report(`warning: ${cause}`);
+    const causes = found
+      .filter(({ kind }) => kind !== "note")
+      .map(({ addon, cause }) => `${addon}: ${cause}`);
+    if (causes.length > 0)
+      throw new Error(
+        `the node is up, but not all add-ons work yet: ${printable([causes.join("; ")])} (the cluster keeps retrying)`,
+      );
     return "done";
   });
 }
