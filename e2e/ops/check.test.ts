@@ -120,7 +120,7 @@ test(
       for (const attempt of ["first", "repeated"]) {
         const { code, stdout, stderr } = await lab.exec("n1", "up", "--addons=ingress");
         assert.equal(code, 1, `the ${attempt} attempt printed: ${stdout}`);
-        assert.match(stderr, /^trivet: the node is up, but .*ingress: node n1: pod default\/mapped/m);
+        assert.match(stderr, /^trivet: the node is up, but .*ingress: node n2: .*port 80/m);
       }
       for (const [name, cause] of [
         ["listening", /node n2: .*port 80/],
