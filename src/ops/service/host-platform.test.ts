@@ -119,9 +119,9 @@ test("a container's PID limit is a failure if no pod fits, and a note if few do"
   for (const cgroup of ["sys/fs/cgroup", "sys/fs/cgroup/pids"]) {
     const withPids = (max: string, current: number) =>
       problemsWith({ [`${cgroup}/pids.max`]: `${max}\n`, [`${cgroup}/pids.current`]: `${current}\n` });
-    assert.match(await withPids("100", 12), /^failure: .* 12 of its 100 .*--pids-limit/);
+    assert.match(await withPids("80", 12), /^failure: .* 12 of its 80 .*--pids-limit/);
     assert.match(await withPids("8192", 8190), /^failure: .* 8190 of its 8192 /);
-    assert.match(await withPids("2048", 12), /^note: .* about 96 more small pods.*--pids-limit/);
+    assert.match(await withPids("2048", 12), /^note: .* about 99 more small pods.*--pids-limit/);
     assert.equal(await withPids("8192", 12), "");
     assert.equal(await withPids("max", 12), "");
   }

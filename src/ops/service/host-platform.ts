@@ -22,7 +22,7 @@ export interface PlatformOptions {
 }
 
 /** Threads count as PIDs. These are rough numbers for a node with containerd, and for a small pod with its shim. */
-const pidsPerNode = 128;
+const pidsPerNode = 64;
 const pidsPerPod = 20;
 const defaultMaxPods = 110;
 
