@@ -11,7 +11,7 @@ import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-control.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { readStatus } from "#ops/status/node-status.ts";
-import { readinessProblem } from "#ops/status/readiness.ts";
+import { readinessProblem, sandboxProblem } from "#ops/status/readiness.ts";
 import {
   checkEnvironment,
   checkFlushTime,
@@ -68,10 +68,13 @@ function plannedNode(options: CheckOptions): Pick<NodeIdentity, "role" | "ports"
 
 async function checkLocalNode(dataDir: string): Promise<CheckResult> {
   const cause = await readinessProblem(dataDir);
+  const reinstall = sandboxProblem(dataDir)
+    ? "If the error names runc, nft or a CNI plugin, reinstall its package. "
+    : "";
   const nextStep =
     findNode(dataDir) === undefined
       ? 'Run "trivet start".'
-      : `Fix the cause and any failure above, then run "trivet restart". The log has details: ${serviceManagerOf(dataDir).logLocation}`;
+      : `${reinstall}Fix the cause and any failure above, then run "trivet restart". The log has details: ${serviceManagerOf(dataDir).logLocation}`;
   return resultOf("node", cause === undefined ? [] : [failure("This node is not ready", cause, nextStep)]);
 }
 

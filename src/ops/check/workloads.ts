@@ -64,7 +64,7 @@ async function checkNetwork(
           failure(
             `A pod failed on node ${pod.spec?.nodeName}`,
             error,
-            'Run "trivet check" on that node. On a slow node, raise --timeout.',
+            "If the error names runc or a CNI plugin, reinstall its package on that node. Otherwise check its log. On a slow node, raise --timeout.",
           ),
         ],
   );
@@ -93,7 +93,7 @@ async function checkVolume(
   if (chosen?.name === undefined)
     return skipped("volume", "no local or default StorageClass has the reclaim policy Delete");
   const { error } = await namespace.run(volumePod(chosen.name, nodeNames), "Succeeded", timeoutMs);
-  const nextStep = `Check the nodes' free disk space, and the provisioner of the class. On a slow node, raise --timeout.`;
+  const nextStep = `If the pods check failed too, fix that first. Otherwise check the nodes' free disk space, and the provisioner of the class. On a slow node, raise --timeout.`;
   const problems =
     error === undefined ? [] : [failure("A pod failed to write to a new volume", error, nextStep)];
   return resultOf("volume", problems, `StorageClass ${chosen.name}`);

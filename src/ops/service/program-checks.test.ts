@@ -68,3 +68,12 @@ test("missing programs are installed with apt, and are problems elsewhere", asyn
     ],
   );
 });
+
+test("a program that does not run is named with its own error", async (t) => {
+  const find = hostWith(t, { runc: "" });
+  writeFileSync(find("runc")!, "#!/bin/sh\necho 'libseccomp.so.2: cannot open shared object' >&2; exit 127");
+  const [problem, ...others] = await programProblems(find);
+  assert.partialDeepStrictEqual(problem, { severity: "failure", title: "runc does not work" });
+  assert.match(problem!.cause, /runc --version" exited with 127: libseccomp\.so\.2/);
+  assert.deepEqual(others, []);
+});

@@ -21,7 +21,7 @@ type Find = (program: string) => string | undefined;
 
 const required = hostPackages.filter(({ need }) => need === "required");
 
-/** Returns the programs that are too old, and the missing ones that `up` cannot install. */
+/** Returns the programs that are too old or do not run, and the missing ones that `up` cannot install. */
 export async function programProblems(find: Find = findProgram): Promise<Problem[]> {
   const missing = find("apt-get") ? [] : packagesToInstall(find);
   const tooOld = await Promise.all(hostPackages.map((each) => checkVersion(each, find)));
@@ -73,7 +73,15 @@ async function checkVersion(declared: HostPackage, find: Find): Promise<Problem 
   const [program] = programs;
   const path = versionFlag && find(program);
   if (!path || !oldest) return undefined;
-  const { stdout } = await execute(path, [versionFlag], { timeoutMs: 10_000 });
+  const { exitCode, stdout, stderr } = await execute(path, [versionFlag], { timeoutMs: 10_000 });
+  // containerd would later report only the exit code of a runc that cannot start.
+  if (exitCode && need === "required")
+    return {
+      severity: "failure",
+      title: `${program} does not work`,
+      cause: `"${path} ${versionFlag}" exited with ${exitCode}: ${stderr.trim().split("\n")[0] || "no error message"}.`,
+      nextStep: `Fix that error, or reinstall the package that provides ${path}.`,
+    };
   const version = /^.*?(\d+(\.\d+)+)/.exec(stdout)?.[1];
   if (version === undefined || version.localeCompare(oldest, "en", { numeric: true }) >= 0) return undefined;
   return {
