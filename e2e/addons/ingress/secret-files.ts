@@ -7,6 +7,7 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { systemClock } from "#lib/async/system-clock.ts";
 import { stopProxy } from "#addons/ingress/node/processes.ts";
 import { Proxy } from "#addons/ingress/node/proxy.ts";
 import { watchTable } from "#addons/ingress/node/subscription.ts";
@@ -73,7 +74,7 @@ export const secretFileScenarios: Scenarios = {
     cleanup.defer(await stage.stopProxyManager());
     for (const isRunning of [true, false]) {
       if (!isRunning) await stopProxy(stage.dir);
-      const proxy = new Proxy(stage.dir, new AbortController().signal, () => undefined);
+      const proxy = new Proxy(stage.dir, new AbortController().signal, () => undefined, systemClock);
       await proxy.serve(table).finally(() => proxy.release());
       assert.deepEqual([...proxy.rejectedFiles.keys()].sort(), ["badca", "badpair"]);
       await expectResponses(["web.test/", "v1"]);

@@ -75,6 +75,11 @@ function digestOf(path: string): string {
   return digests.get(path)!.digest;
 }
 
+/** Returns true if `ensureNginx` would need no download. */
+export function hasNginx(dir: string): boolean {
+  return ["/", bundledRootOf(), localRootOf(dir)].some(isCompleteNginx);
+}
+
 const inFlight = new Map<string, Promise<string>>();
 
 /** Returns the root of an installation. The host's nginx is preferred, because it receives security updates. */
@@ -86,8 +91,7 @@ export function ensureNginx(dir: string, stop?: AbortSignal): Promise<string> {
 
 async function findOrInstall(dir: string, stop: AbortSignal | undefined): Promise<string> {
   if (isCompleteNginx("/")) return "/";
-  const localRoot = join(dir, "package");
-  const bundledRoot = bundledRuntimeDir()?.concat("/nginx") ?? providedRoot;
+  const [localRoot, bundledRoot] = [localRootOf(dir), bundledRootOf()];
   // Copy the files, because the proxy outlives the release that started it.
   if (
     isCompleteNginx(bundledRoot) &&
@@ -110,4 +114,12 @@ async function findOrInstall(dir: string, stop: AbortSignal | undefined): Promis
   });
   if (!isCompleteNginx(localRoot)) throw new Error(`this distribution has no ${needed}: ${fromArchive}`);
   return localRoot;
+}
+
+function localRootOf(dir: string): string {
+  return join(dir, "package");
+}
+
+function bundledRootOf(): string {
+  return bundledRuntimeDir()?.concat("/nginx") ?? providedRoot;
 }

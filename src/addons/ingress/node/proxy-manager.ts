@@ -133,7 +133,8 @@ export class ProxyManager {
 
   #activate(): ActiveProxy {
     const stop = new AbortController();
-    const proxy = new Proxy(this.#options.dir, stop.signal, () => this.#proxyReconciler.trigger());
+    const { dir, clock } = this.#options;
+    const proxy = new Proxy(dir, stop.signal, () => this.#proxyReconciler.trigger(), clock);
     const onTable = (table: Table): void => {
       if (this.#active?.stop === stop) this.#active.table = table;
       this.#proxyReconciler.trigger();
