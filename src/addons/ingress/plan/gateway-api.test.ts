@@ -91,6 +91,12 @@ test("…MultipleRoutesAttachmentSameHostnameIntersection: a route's hostname ta
   }
 });
 
+test("an empty list of route kinds allows the kinds of the listener's protocol", () => {
+  const listener = { allowedRoutes: { namespaces: { from: "All" }, kinds: [] } };
+  const result = planWith([listener], routeTo("HTTPRoute", [], { s1: 1 }));
+  assert.equal(siteOf(result, "80 *")[0]?.rule.targets[0]?.backend, "backend a/s1:80");
+});
+
 test("a rule whose weights are all zero returns an error", () => {
   const filtersOf = (kind: string) =>
     siteOf(planWith([{}], routeTo(kind, [], { s1: 0, s2: 0 })), "80 *")[0]?.rule.targets[0]?.filters;

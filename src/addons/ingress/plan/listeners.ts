@@ -64,8 +64,9 @@ export class Listeners {
     const { hostname = anyHostname, port, protocol } = spec;
     const nodePort = dedicatedPorts ? dedicatedPorts.get(port) : port;
     const supportedKinds = kindsByProtocol.get(protocol) ?? [];
-    const requestedKinds =
-      spec.allowedRoutes.kinds ?? supportedKinds.map((kind) => ({ group: gatewayGroup, kind }));
+    const requestedKinds = spec.allowedRoutes.kinds?.length
+      ? spec.allowedRoutes.kinds
+      : supportedKinds.map((kind) => ({ group: gatewayGroup, kind }));
     const kinds = supportedKinds.filter((kind) =>
       requestedKinds.some((each) => each.group === gatewayGroup && each.kind === kind),
     );
