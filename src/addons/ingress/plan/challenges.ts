@@ -6,9 +6,8 @@
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import { httpPort } from "../names.ts";
 import type { DesiredCertificate, Draft } from "./draft.ts";
+import { challengePath } from "./patterns.ts";
 import { namespaceOf, Problem } from "./view.ts";
-
-export const challengePath = "/.well-known/acme-challenge";
 
 /** Returns one desired certificate per Secret, if challenges can validate all of its hostnames. */
 export function serveChallenges(draft: Draft): DesiredCertificate[] {

@@ -6,12 +6,11 @@ import type { HTTPIngressPath, IngressBackend } from "#kube/kinds/types/networki
 import { equalJson } from "#lib/base/json.ts";
 import { nginxPrefix } from "./annotation-names.ts";
 import { entryBytes } from "./budgets.ts";
-import { challengePath } from "./challenges.ts";
 import type { Draft } from "./draft.ts";
 import { settingsBytesOf } from "./parsed-ingress.ts";
 import type { ParsedIngress } from "./parsed-ingress.ts";
 import type { Match } from "./model.ts";
-import { anyHostname, isRegex, literalPath, literalPrefixOf } from "./patterns.ts";
+import { anyHostname, challengePath, isRegex, literalPath, literalPrefixOf } from "./patterns.ts";
 import { restrictsAccess } from "./sites.ts";
 import { keyOf, namespaceOf, Problem } from "./view.ts";
 

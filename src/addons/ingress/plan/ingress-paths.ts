@@ -5,13 +5,12 @@
  */
 import { httpPort, httpsPort } from "../names.ts";
 import type { Backends, BackendQuery } from "./backends.ts";
-import { challengePath } from "./challenges.ts";
 import type { Draft, Warning } from "./draft.ts";
 import type { PathClaim } from "./ingress-claims.ts";
 import { QueryCache } from "./query-cache.ts";
 import type { RunQuery, TranslationCache } from "./query-cache.ts";
 import type { Candidate, Filter, Rule, Session, Target } from "./model.ts";
-import { anyHostname, trimTrailingSlash } from "./patterns.ts";
+import { anyHostname, isChallengePath, trimTrailingSlash } from "./patterns.ts";
 import { closedProtection } from "./sites.ts";
 import type { Entry, Protection } from "./sites.ts";
 import { fixedResponseTarget, targetOf } from "./targets.ts";
@@ -167,7 +166,7 @@ function sessionOf({ ingress, path: { type }, rawPath }: PathClaim): Session | u
  * because the CA has no password and there may be no trusted certificate yet.
  */
 function isChallenge({ path }: PathClaim): boolean {
-  return `${path.value}/`.startsWith(`${challengePath}/`);
+  return isChallengePath(path);
 }
 
 function addPassthroughStream(draft: Draft, backends: Backends, claim: PathClaim): void {

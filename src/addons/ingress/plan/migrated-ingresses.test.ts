@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { ingressMetadata, sliceManager, traefikControllerName } from "../names.ts";
+import { acmeAnnotation, ingressMetadata, sliceManager, traefikControllerName } from "../names.ts";
 import { frameOf, planOf, settingsMetadata } from "./plan.test-support.ts";
 import type { Plan } from "./plan.ts";
 import { app, outcomeOf, readySlice } from "./requests.test-support.ts";
@@ -49,6 +49,22 @@ test("regular expressions are enabled by the same namespace or the host's owner"
   }
   const canary = app("b/canary", [rule], { canary: "true", "canary-weight": "100" });
   assert.equal(outcomeOf(planOf(...api, ...site("b/site"), ...canary, readySlice), "h/api/v2"), "b/canary");
+});
+
+test("a regular expression that is longer than the ACME challenge path does not receive challenges", () => {
+  const site = app(
+    "a/site",
+    ["h/((?!api|assets|static|favicon).*)"],
+    { "use-regex": "true", [acmeAnnotation]: "true" },
+    { tls: [{ hosts: ["h"], secretName: "pair" }] },
+  );
+  const result = planOf(...site, ...app("a/solver", ["h/.well-known/acme-challenge/own"]));
+  assert.deepEqual(
+    ["acme-challenge/token", "acme-challenge/own", "other"].map((path) =>
+      outcomeOf(result, `h/.well-known/${path}`),
+    ),
+    ["200", "a/solver", "308"],
+  );
 });
 
 test("an ExternalName is followed only to a Service of the cluster that the namespace may reach", () => {

@@ -31,6 +31,13 @@ export function literalPath(type: "exact" | "prefix", path: string): Match["path
   return { type, value: type === "prefix" ? trimTrailingSlash(value) : value };
 }
 
+export const challengePath = "/.well-known/acme-challenge";
+
+/** Returns true for a literal path that matches only ACME challenges. */
+export function isChallengePath({ value }: Match["path"]): boolean {
+  return value.startsWith(challengePath) && (value[challengePath.length] ?? "/") === "/";
+}
+
 export function trimTrailingSlash(path: string): string {
   return path.endsWith("/") ? path.slice(0, -1) : path;
 }

@@ -38,7 +38,7 @@ export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects:
     publicCaBundle: () => "",
     digest: (text) => hash("sha256", text).slice(0, 8),
     isReserved: () => false,
-    acmeThumbprint: () => undefined,
+    acmeThumbprint: () => "thumbprint",
   };
   return plan(view, { seniority: last?.seniority ?? new Map() });
 }

@@ -69,6 +69,7 @@ function runFilters(filters: Filter[], path: string): string | undefined {
   const client = "c0000201";
   for (const filter of filters) {
     if (filter.type === "answer" || filter.type === "redirect") return String(filter.status);
+    if (filter.type === "acmeChallenge") return "200";
     if (filter.type === "basicAuth") return "401";
     if (filter.type === "externalAuth") return `auth ${serviceOf(filter)} ${filter.uri}`;
     if (filter.type === "sources") {

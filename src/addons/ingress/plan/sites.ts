@@ -7,7 +7,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import type { AuthWaivers, Candidate, ExternalAuth, Filter } from "./model.ts";
 import { routeSubjectOf } from "./owners.ts";
 import type { HostnameOwners } from "./owners.ts";
-import { unwrapRegex } from "./patterns.ts";
+import { isChallengePath, unwrapRegex } from "./patterns.ts";
 
 export interface Site {
   port: number;
@@ -108,7 +108,7 @@ function bySeniority(
 
 /**
  * Implements the Gateway API's precedence, which also suits Ingresses. A regex ranks by its length, as in
- * ingress-nginx.
+ * ingress-nginx, but never above the path of ACME challenges.
  */
 function byPrecedence(first: Entry, second: Entry): number {
   const [a, b] = [first.candidate, second.candidate];
@@ -116,6 +116,7 @@ function byPrecedence(first: Entry, second: Entry): number {
     Number(a.isFallback === true) - Number(b.isFallback === true) ||
     (first.distance ?? 0) - (second.distance ?? 0) ||
     Number(b.path.type === "exact") - Number(a.path.type === "exact") ||
+    Number(isChallengePath(b.path)) - Number(isChallengePath(a.path)) ||
     (second.length ?? lengthOf(b)) - (first.length ?? lengthOf(a)) ||
     Number(b.method !== undefined) - Number(a.method !== undefined) ||
     (b.headers?.length ?? 0) - (a.headers?.length ?? 0) ||
