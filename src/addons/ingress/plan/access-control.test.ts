@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ignoreAnnotation } from "../names.ts";
+import { originsRegex } from "./patterns.ts";
 import { planOf } from "./plan.test-support.ts";
 import { app, outcomeOf, readySlice } from "./requests.test-support.ts";
 
@@ -117,6 +118,29 @@ test("neither an alias nor an invalid path regex bypasses access control", () =>
       [outcome, outcome, "a/open"],
     );
   }
+});
+
+test("a protected Exact path is also a regular expression where those are enabled", () => {
+  const regex = { "use-regex": "true" };
+  const outcomes = (path: string, own: object, hostWide: object): string[] => {
+    const result = planOf(
+      ...app("a/open", ["h/"], { ...hostWide }),
+      ...app("a/admin", [`h${path}=`], { ...office, ...own }),
+    );
+    return ["h/admin/x", `h${path}`, "h/"].map((url) => outcomeOf(result, url));
+  };
+  assert.deepEqual(outcomes("/admin(/|$)", regex, {}), ["403", "403", "a/open"]);
+  assert.deepEqual(outcomes("/admin(/|$)", {}, regex), ["403", "403", "a/open"]);
+  assert.deepEqual(outcomes("/admin(", regex, {}), ["503", "403", "a/open"]);
+  assert.deepEqual(outcomes("/admin(/|$)", {}, {}), ["a/open", "403", "a/open"]);
+  assert.deepEqual(outcomes("/admin", regex, {}), ["a/open", "403", "a/open"]);
+});
+
+test("an invalid list of CORS origins allows no origin", () => {
+  const annotations = { "enable-cors": "true", "cors-allow-origin": "https://bücher.test" };
+  const { table, warnings } = planOf(...app("a/app", ["h/"], annotations));
+  assert.equal(/"origins":"(.*?)"/.exec(table.get("site 80 h")!)?.[1], originsRegex([]));
+  assert.match(warnings[0]!.problem.message, /cors-allow-origin/);
 });
 
 test("a canary receives no requests if its access control would not be enforced", () => {

@@ -28,6 +28,10 @@ export class Annotations {
     this.#values = new Map(all.filter(([key, value]) => value !== "" && !ignored.has(key)));
   }
 
+  has(name: string): boolean {
+    return this.#values.has(this.#keyOf(name));
+  }
+
   keys(pattern: RegExp): string[] {
     return [...this.#values.keys()].filter((key) => pattern.test(key));
   }

@@ -126,7 +126,9 @@ function claimsOf(ingress: ParsedIngress, regexHosts: string[]): IngressClaims {
     if (options.appRoot && options.appRoot !== "/" && !options.canary)
       add({ type: "exact", value: "/" }, "/");
     const hostUsesRegex = regexHosts.includes(ruleHost || anyHostname);
-    for (const each of http?.paths ?? []) {
+    const paths = http?.paths ?? [];
+    const guardsPatterns = isRestricted && !options.canary && (options.usesRegex || hostUsesRegex);
+    for (const each of guardsPatterns ? paths.flatMap(withPatternForm) : paths) {
       const rawPath = each.path || "/";
       // Other controllers treat such a path as a pattern. A literal match would send its requests to an unprotected
       // route.
@@ -147,6 +149,13 @@ function claimsOf(ingress: ParsedIngress, regexHosts: string[]): IngressClaims {
     if (defaultBackend) add({ type: "prefix", value: "" }, "/", defaultBackend, { isFallback: true });
   }
   return { claims, problems, regexHosts };
+}
+
+/** Where regular expressions are enabled, ingress-nginx disregards the path type. The literal form is served as well. */
+function withPatternForm(path: HTTPIngressPath): HTTPIngressPath[] {
+  return path.pathType === "Exact" && obviousPattern.test(path.path ?? "")
+    ? [path, { ...path, pathType: "ImplementationSpecific" }]
+    : [path];
 }
 
 function invalidPath(rawPath: string): Problem {

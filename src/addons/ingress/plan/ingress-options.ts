@@ -126,7 +126,9 @@ function limitsOf(annotations: Annotations, owner: string): Filter[] {
 function corsOf(annotations: Annotations): Filter[] {
   const joined = (name: string, defaultValue: string): string =>
     annotations.list(name)?.join(", ") ?? defaultValue;
-  const origins = annotations.list("cors-allow-origin") ?? ["*"];
+  const origins = annotations.has("cors-allow-origin")
+    ? (annotations.list("cors-allow-origin") ?? [])
+    : ["*"];
   const cors: Filter = {
     type: "cors",
     origins: originsRegex(origins),
