@@ -16,7 +16,7 @@ test("each watch event is a text message, and a client disconnect ends the watch
     const events = new ByteStream();
     events.write(Buffer.from('{"type":"ADDED"}\n'));
     watches.push(events);
-    void sendEvents(events, request as unknown as HttpRequest, { socket, head });
+    sendEvents(events, request as unknown as HttpRequest, { socket, head });
   });
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
