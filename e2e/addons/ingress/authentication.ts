@@ -77,6 +77,18 @@ export const authenticationScenarios: Scenarios = {
     await expectResponses(["/map", 503, { auth: "ann:new" }]);
   },
 
+  async "the authentication service sees the host that was routed, and no forged forwarding header"(
+    stage,
+    pods,
+  ) {
+    await stage.apply(ingress("app", ["a.test/*=v1"], { "auth-url": "http://v3.default.svc/?site=$host" }));
+    const names = ["forwarded", "proxy", "x_real_ip", "x_forwarded-for", "x-forwarded_host"];
+    const headers = Object.fromEntries(names.map((name) => [name, "forged"]));
+    await expectResponses(["A.test:80/", "v1", { headers, path: "http://b.test/" }]);
+    const received = pods.v3.requests.at(-1)!;
+    assert.deepEqual([received.url, names.filter((name) => name in received.headers)], ["/?site=a.test", []]);
+  },
+
   async "only the authentication service receives the headers that an Ingress sets for it"(stage, pods) {
     await stage.apply(
       ingress("app", ["a.test/*=v1"], {

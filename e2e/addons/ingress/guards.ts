@@ -22,12 +22,22 @@ export const guardScenarios: Scenarios = {
       ingress("admin", ["a.test/admin*=v1"], restricted),
       ingress("expressions", ["a.test/keys/.*\\.pem$~=v1", "a.test/slow/(a|aa)+$~=v1"], regex),
       ingress("files", ["a.test/files(.*)~=v1"], { "rewrite-target": "/static/$1" }),
+      ingress("keyed", ["a.test/keyed=v1"], {
+        "configuration-snippet": 'if ($http_x_zone != "inner") { return 403; }',
+      }),
       ingress("known", ["a.test/known=v1"], {
         "auth-url": "http://v3.default.svc/check",
         "auth-response-headers": "X-Auth-User",
       }),
     );
-    const forged = { "x-auth_user": "boss", x_forwarded_for: "10.0.0.1", "x-real_ip": "10.0.0.1" };
+    const forwarding = {
+      x_forwarded_for: "10.0.0.1",
+      "x-real_ip": "10.0.0.1",
+      x_forwarded_host: "b.test",
+      "x_forwarded-proto": "https",
+      "x-forwarded_port": "443",
+    };
+    const forged = { "x-auth_user": "boss", ...forwarding };
     const headers = Object.fromEntries(Object.keys(forged).map((name) => [name, undefined]));
     await expectResponses(
       ["a.test//%61dmin", 403],
@@ -44,9 +54,27 @@ export const guardScenarios: Scenarios = {
       ["a.test/filesa", { url: "/static/a" }],
       ["a.test/files../admin", 400],
       ["a.test/known", { pod: "v1", headers }, { headers: forged }],
+      ["a.test/", { pod: "v1", headers }, { headers: forwarding }],
+      ["a.test/keyed", "v1", { headers: { "x-zone": "inner" } }],
+      ["a.test/keyed", 403, { headers: { x_zone: "inner", "x-zone": "outer" } }],
+      ["/known", 400, { headers: { host: "a.test:80@b.test" } }],
       ["/", 400, { headers: { host: "a.".repeat(200) + "test" } }],
     );
     assert.equal((await sendRequest(`a.test/slow/${"a".repeat(60)}b`)).status, 500);
+  },
+
+  async "a backend cannot allow credentials for every origin that CORS admits"(stage) {
+    await stage.apply(ingress("public", ["a.test/*=v1"], { "enable-cors": "true" }));
+    const origin = "https://b.test";
+    const responseHeaders = {
+      "access-control-allow-origin": origin,
+      "access-control-allow-credentials": undefined,
+    };
+    await expectResponses([
+      "a.test/?set=access-control-allow-credentials:true",
+      { responseHeaders },
+      { headers: { origin } },
+    ]);
   },
 
   async "another namespace can add paths to a host, but cannot take over its TLS or authentication"(

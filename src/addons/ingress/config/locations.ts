@@ -10,17 +10,12 @@ import type { Lines } from "./directives.ts";
 /** The body of a request that is retried or mirrored is buffered on the node's disk, so its size is limited. */
 const maxBufferedBodyBytes = 256 << 20;
 
-/** Request headers that clients must not be able to set. CGI and similar interfaces treat "_" and "-" as equal. */
-const strippedHeaders = [
-  "Forwarded",
-  "Proxy",
-  "X-Forwarded_For",
-  "X_Forwarded-For",
-  "X_Forwarded_For",
-  "X-Real_IP",
-  "X_Real-IP",
-  "X_Real_IP",
-].map((name) => `${name} ""`);
+/** Other spellings of the headers that the proxy sets. CGI and similar interfaces treat "_" and "-" as equal. */
+const strippedSpellings = ["Real-IP", "Forwarded-For", "Forwarded-Host", "Forwarded-Port", "Forwarded-Proto"]
+  .flatMap((name) => [`X_${name}`, ...["X-", "X_"].map((prefix) => prefix + name.replace("-", "_"))])
+  .map((name) => `${name} ""`);
+/** Request headers that clients must not be able to set. */
+const strippedHeaders = ['Forwarded ""', 'Proxy ""', ...strippedSpellings];
 
 /**
  * Headers for HTTP/1.1 backends. Each location repeats them, because any `proxy_set_header` in a location overrides all
@@ -100,6 +95,8 @@ export class Locations {
     return subrequestLocation(`auth-${name}`, "Exchanges.prepare_auth_request()", 60, transport, [
       ['set $trivet_auth_uri ""', 'set $trivet_auth_host ""', "proxy_pass_request_body off"],
       Object.entries(headers).map(([header, value]) => `proxy_set_header ${header} ${value}`),
+      // `filters.lua` removes the other stripped headers, because an Ingress may set them for this request.
+      strippedSpellings.map((each) => `proxy_set_header ${each}`),
       lua("header_filter", "Exchanges.read_auth_response()"),
       headerBuffers(transport, headerBytesMax),
       backendTlsDirectives(transport),

@@ -4,7 +4,7 @@
  * relative to the proxy's directory.
  */
 import { defaultHeaderLimits, requestBuffers } from "../plan/model.ts";
-import type { Frame, Port } from "../plan/model.ts";
+import type { Frame, HeaderLimits, Port } from "../plan/model.ts";
 import { block, directives, lua, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
 import { headerBuffers, hopHeaders, Locations, upstream } from "./locations.ts";
@@ -56,7 +56,7 @@ export function renderNginxConfig(frame: Frame, host: NginxHost): string {
     block("events", `worker_connections ${Math.min(openFilesMax, 8192)}`),
     block(
       "http",
-      luaDirectives(program),
+      luaDirectives(program, headerLimits),
       clientSide,
       `large_client_header_buffers ${requestBuffers} ${headerLimits.requestBytes}`,
       backendSide,
@@ -72,11 +72,13 @@ export function renderNginxConfig(frame: Frame, host: NginxHost): string {
 
 const controlHandler = lua("content", `require("entries").announce() ngx.print("${configIdPlaceholder}")`);
 
-function luaDirectives(program: NginxHost["program"]): Lines {
+function luaDirectives(program: NginxHost["program"], { requestBytes }: HeaderLimits): Lines {
+  // Searching a header takes one step for each byte.
+  const regexStepsMax = Math.ceil((100_000 * requestBytes) / defaultHeaderLimits.requestBytes);
   return [
     `lua_package_path "$prefix/scripts/?.lua;${program.scripts}/?.lua"`,
     `lua_package_cpath "${program.libraries}/?.so"`,
-    ["lua_shared_dict trivet 64k", "lua_shared_dict rates 4m", "lua_regex_match_limit 100000"],
+    ["lua_shared_dict trivet 64k", "lua_shared_dict rates 4m", `lua_regex_match_limit ${regexStepsMax}`],
     "lua_transform_underscores_in_response_headers off",
     lua(
       "init",

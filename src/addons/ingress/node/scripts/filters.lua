@@ -3,7 +3,7 @@
 local clients = require("clients")
 local endpoints = require("endpoints")
 local expressions = require("expressions")
-local override, strip = require("headers").override, require("headers").strip
+local headers = require("headers")
 local paths = require("paths")
 local templates = require("templates")
 local var, req = ngx.var, ngx.req
@@ -58,6 +58,7 @@ local function value_of(name, exchange)
     or name == "host" and exchange.hostname
     or name == "scheme" and exchange.client.scheme
     or name == "remote_addr" and exchange.client.text
+    or name:find("^http_.*_") and headers.of_variable(name)
     or var[name]
     or ""
 end
@@ -83,7 +84,7 @@ function filters.when(filter, exchange)
 end
 
 function filters.requestHeaders(filter, exchange)
-  if filter.removesAllSpellings then strip(filter.remove) end
+  if filter.removesAllSpellings then headers.strip(filter.remove) end
   change_headers(filter, request_header, function(name, value)
     if name:lower() == "host" then exchange.host = value or exchange.host else req.set_header(name, value) end
   end)
@@ -123,21 +124,22 @@ end
 function filters.cors(filter, exchange)
   local origin, method = var.http_origin, var.http_access_control_request_method
   local is_preflight = origin and method and req.get_method() == "OPTIONS"
-  local headers = {}
+  local fields, remove = {}, {}
   if origin and expressions.matches(origin, filter.origins) then
-    headers = { ["Allow-Origin"] = origin, ["Expose-Headers"] = filter.exposed }
-    if filter.credentials then headers["Allow-Credentials"] = "true" end
+    fields = { ["Allow-Origin"] = origin, ["Expose-Headers"] = filter.exposed }
+    -- The origin is echoed, so the backend's own header would allow credentials for origins that it has never listed.
+    if filter.credentials then fields["Allow-Credentials"] = "true" else remove = { "Access-Control-Allow-Credentials" } end
     if is_preflight then
-      headers["Allow-Methods"] = filter.methods == "*" and method or filter.methods
-      headers["Allow-Headers"] = filter.headers == "*" and (var.http_access_control_request_headers or "") or filter.headers
-      headers["Max-Age"] = tostring(filter.maxAgeSeconds)
+      fields["Allow-Methods"] = filter.methods == "*" and method or filter.methods
+      fields["Allow-Headers"] = filter.headers == "*" and (var.http_access_control_request_headers or "") or filter.headers
+      fields["Max-Age"] = tostring(filter.maxAgeSeconds)
     end
   end
   local set = {}
-  for name, value in pairs(headers) do
+  for name, value in pairs(fields) do
     if value ~= "" then set[#set + 1] = { name = "Access-Control-" .. name, value = value } end
   end
-  on_response(exchange, { set = set, add = { { name = "Vary", value = "Origin" } } })
+  on_response(exchange, { set = set, remove = remove, add = { { name = "Vary", value = "Origin" } } })
   return is_preflight and 204 or nil
 end
 
@@ -172,6 +174,8 @@ end
 local function set_auth_headers(filter, exchange)
   local uri, method = var.request_uri, var.request_method
   local values = {
+    forwarded = "",
+    proxy = "",
     ["x-original-url"] = exchange.client.scheme .. "://" .. (var.http_host or "") .. uri,
     ["x-original-method"] = method,
     ["x-forwarded-method"] = method,
@@ -180,7 +184,7 @@ local function set_auth_headers(filter, exchange)
   }
   for name, template in pairs(exchange.authTemplates or {}) do values[name] = templates.header(template, exchange) end
   exchange.authHost, values.host = values.host or exchange.authHost, nil
-  exchange.restore_headers = override(values)
+  exchange.restore_headers = headers.override(values)
 end
 
 -- Forwards the authentication service's cookies, which it sets when it renews a session.

@@ -11,6 +11,13 @@ local function capitalized(name)
   return (name:gsub("%f[%w]%l", string.upper):gsub("%-Url$", "-URL"))
 end
 
+-- Returns the header for a variable such as "http_x_real_ip", or nil. nginx's own variable would also match a client's
+-- "X_Real_IP".
+function headers.of_variable(name)
+  local value = rawget(req.get_headers(0), normalized(name:sub(6)))
+  return type(value) == "table" and table.concat(value, ", ") or value
+end
+
 -- Removes the headers, including variants with "_" instead of "-", which CGI treats as the same header.
 function headers.strip(names)
   local stripped = {}

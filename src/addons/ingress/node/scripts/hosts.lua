@@ -9,14 +9,17 @@ local count_max, length_max = 8192, 256
 local generation, count, by_port = nil, 0, {}
 local hosts = {}
 
+-- Returns nil if the port is not a number: in a URL, "a.test:80@b.test" names the host b.test.
 local function hostname_of(header)
   if not header then return var.server_addr end
   local colon = header:find(":", header:byte(1) == 91 and header:find("]", 1, true) or 1, true)
+  if colon and header:find("%D", colon + 1) then return nil end
   local hostname = (colon and header:sub(1, colon - 1) or header):lower()
   return hostname:byte(-1) == 46 and hostname:sub(1, -2) or hostname
 end
 
 -- Routing uses the Host header that the backend receives, so the backend never sees a different host than was routed.
+-- Returns nil if the header is invalid.
 function hosts.of(site_prefix, header)
   local current = entries.refresh()
   if current ~= generation or count > count_max then generation, count, by_port = current, 0, {} end
@@ -24,6 +27,7 @@ function hosts.of(site_prefix, header)
   local host = cached and header and cached[header]
   if host then return host end
   host = { site_prefix = site_prefix, name = hostname_of(header), paths = {} }
+  if not host.name then return nil end
   if header then
     by_port[site_prefix], count = cached or {}, count + 1
     by_port[site_prefix][header] = host

@@ -29,6 +29,7 @@ function proxy.route(port, site_prefix, sni_prefix)
   local header = var.http_host
   if header and #header > host_length_max then return reject(400) end
   local host = hosts.of(site_prefix, header)
+  if not host then return reject(400) end
   if sni_prefix and match.is_misdirected(sni_prefix, host.name) then return reject(421) end
   local forwarded = clients.forwarded(port)
   if forwarded then host = hosts.for_scheme(host, header, forwarded.scheme) end

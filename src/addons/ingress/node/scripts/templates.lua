@@ -1,6 +1,7 @@
 -- Expands variables in annotation values. "$1" is a capture of the path regex. Only the nginx variables listed here are
 -- available.
 local expressions = require("expressions")
+local headers = require("headers")
 local var = ngx.var
 
 local templates = {}
@@ -17,7 +18,6 @@ end
 local variables = {
   args = "args",
   best_http_host = "http_host",
-  host = "host",
   http_host = "http_host",
   is_args = "is_args",
   query_string = "args",
@@ -37,6 +37,8 @@ local function expand(text, exchange, escape, lookup)
       return escape(groups[tonumber(digit)] or "") .. rest
     end
     if name == "uri" then return escape(exchange.path) end
+    -- nginx's own $host prefers the host in the request line, which is not the host that was routed.
+    if name == "host" then return exchange.hostname end
     if name == "escaped_request_uri" then return ngx.escape_uri(var.request_uri) end
     if name == "scheme" or name == "pass_access_scheme" then return exchange.client.scheme end
     return variables[name] and (var[variables[name]] or "") or lookup and lookup(name, exchange)
@@ -65,10 +67,7 @@ end
 local function client_variable(name, exchange)
   if name == "remote_addr" then return exchange.client.text end
   if name:find("^cookie_") then return var[name] or "" end
-  if not name:find("^http_") then return nil end
-  -- nginx's own $http_x_real_ip would also match a client's "X_Real_IP".
-  local value = rawget(ngx.req.get_headers(0), (name:sub(6):lower():gsub("_", "-"))) or ""
-  return type(value) == "table" and table.concat(value, ", ") or value
+  return name:find("^http_") and (headers.of_variable(name) or "")
 end
 
 -- Returns the value of a header for the authentication service.
