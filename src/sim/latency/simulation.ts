@@ -20,6 +20,8 @@ type Step<Result> = (world: ReplicaWorld, random: SeededRandom) => Result;
 const electionLimitMs = 15_000;
 /** Long enough for a promise to expire, and for a voter to be replaced. */
 const observationMs = 25_000;
+/** A new segment costs a flush. The replica simulation's tiny segments would add one to every few writes. */
+const segmentBytes = 1 << 20;
 
 export const conditions = {
   fast: () => undefined,
@@ -88,7 +90,7 @@ export async function simulateLatency(
   const targets = { ...defaultTargets, voters: count === 5 ? 5 : 3 };
   const { timeoutMs, keptLogBytes } = defaultConfig;
   const world = new ReplicaSimulation(seed, {
-    settings: { timeoutMs, keptLogBytes, targets },
+    settings: { timeoutMs, keptLogBytes, segmentBytes, targets },
     ...(trace && { trace }),
   });
   try {
