@@ -7,6 +7,8 @@ import { hash } from "node:crypto";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { cp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { nextBackoffMs } from "#lib/base/backoff.ts";
+import type { Clock } from "#lib/base/ports.ts";
 import { flushTrees } from "#lib/host/flush.ts";
 import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
 import { bundledRuntimeDir } from "#lib/host/paths.ts";
@@ -75,23 +77,56 @@ function digestOf(path: string): string {
   return digests.get(path)!.digest;
 }
 
-/** Returns true if `ensureNginx` would need no download. */
-export function hasNginx(dir: string): boolean {
-  return ["/", bundledRootOf(), localRootOf(dir)].some(isCompleteNginx);
+/** The installations that need no download. */
+interface Roots {
+  host: string;
+  bundled: string;
+}
+
+/** A download that fails fetches all of the distribution's package lists first, which are tens of megabytes. */
+const downloadBackoff = { initialMs: 5_000, maxMs: 3_600_000 };
+
+/** Returns `ensureNginx` for a caller that retries. After a failure, it repeats the error for a growing time. */
+export function createNginxInstaller(
+  dir: string,
+  stop: AbortSignal,
+  clock: Pick<Clock, "monotonicMs">,
+  roots = standardRoots(),
+): () => Promise<string> {
+  let failure: { error: unknown; pauseMs: number; atMs: number } | undefined;
+  const needsDownload = () => ![roots.host, roots.bundled, localRootOf(dir)].some(isCompleteNginx);
+  return async () => {
+    if (failure && clock.monotonicMs() < failure.atMs + failure.pauseMs && needsDownload())
+      throw failure.error;
+    try {
+      return await ensureNginx(dir, stop, roots);
+    } catch (error) {
+      failure = {
+        error,
+        pauseMs: nextBackoffMs(downloadBackoff, failure?.pauseMs),
+        atMs: clock.monotonicMs(),
+      };
+      throw error;
+    }
+  };
 }
 
 const inFlight = new Map<string, Promise<string>>();
 
 /** Returns the root of an installation. The host's nginx is preferred, because it receives security updates. */
-export function ensureNginx(dir: string, stop?: AbortSignal): Promise<string> {
+export function ensureNginx(dir: string, stop?: AbortSignal, roots = standardRoots()): Promise<string> {
   return inFlight.getOrInsertComputed(dir, () =>
-    findOrInstall(dir, stop).finally(() => inFlight.delete(dir)),
+    findOrInstall(dir, stop, roots).finally(() => inFlight.delete(dir)),
   );
 }
 
-async function findOrInstall(dir: string, stop: AbortSignal | undefined): Promise<string> {
-  if (isCompleteNginx("/")) return "/";
-  const [localRoot, bundledRoot] = [localRootOf(dir), bundledRootOf()];
+async function findOrInstall(
+  dir: string,
+  stop: AbortSignal | undefined,
+  { host, bundled: bundledRoot }: Roots,
+): Promise<string> {
+  if (isCompleteNginx(host)) return host;
+  const localRoot = localRootOf(dir);
   // Copy the files, because the proxy outlives the release that started it.
   if (
     isCompleteNginx(bundledRoot) &&
@@ -120,6 +155,6 @@ function localRootOf(dir: string): string {
   return join(dir, "package");
 }
 
-function bundledRootOf(): string {
-  return bundledRuntimeDir()?.concat("/nginx") ?? providedRoot;
+function standardRoots(): Roots {
+  return { host: "/", bundled: bundledRuntimeDir()?.concat("/nginx") ?? providedRoot };
 }

@@ -11,7 +11,6 @@ import { rm } from "node:fs/promises";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import * as v from "valibot";
-import { nextBackoffMs } from "#lib/base/backoff.ts";
 import { errorCode, hasCode } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { parseJson } from "#lib/base/validate.ts";
@@ -24,7 +23,7 @@ import { changesBetween } from "../table-changes.ts";
 import { ProxyDirectory } from "./directory.ts";
 import { Nginx, RejectedFileError, pathForNginx } from "./nginx.ts";
 import { prefaceScriptOf, stopProxy } from "./processes.ts";
-import { buildIdOf, hasNginx, layout, ensureNginx } from "./installation.ts";
+import { buildIdOf, createNginxInstaller, layout } from "./installation.ts";
 import { frameIn } from "../plan/model.ts";
 
 /** Maps each port to the reason why it is not served, or to null if it is served. */
@@ -36,24 +35,19 @@ type RunningState = v.InferOutput<typeof runningStateSchema>;
 
 export const workerCount = Math.min(availableParallelism(), 8);
 const runningStateFile = "given.json";
-/** A download that fails fetches all of the distribution's package lists first, which are tens of megabytes. */
-const downloadBackoff = { initialMs: 5_000, maxMs: 3_600_000 };
 
 export class Proxy {
   /** The table's files that nginx failed to load, with its error message. */
   readonly rejectedFiles = new Map<string, string>();
   readonly #directory: ProxyDirectory;
   readonly #nginx: Nginx;
-  readonly #stop: AbortSignal;
-  readonly #clock: Pick<Clock, "monotonicMs">;
-  #failedDownload: { error: unknown; pauseMs: number; atMs: number } | undefined;
+  readonly #ensureNginx: () => Promise<string>;
   #applied: { table: Table; frame: Frame; configId: string; states: PortStates } | undefined;
 
   constructor(dir: string, stop: AbortSignal, onPossibleExit: () => void, clock: Pick<Clock, "monotonicMs">) {
     this.#directory = new ProxyDirectory(dir);
     this.#nginx = new Nginx(this.#directory, onPossibleExit);
-    this.#stop = stop;
-    this.#clock = clock;
+    this.#ensureNginx = createNginxInstaller(dir, stop, clock);
   }
 
   /** The ports that nginx currently serves, even if the last update failed. */
@@ -129,19 +123,6 @@ export class Proxy {
     );
     directory.removeStaleFiles(table, configId);
     return { configId, states };
-  }
-
-  async #ensureNginx(): Promise<string> {
-    const { path } = this.#directory;
-    const last = this.#failedDownload;
-    if (last && this.#clock.monotonicMs() < last.atMs + last.pauseMs && !hasNginx(path)) throw last.error;
-    try {
-      return await ensureNginx(path, this.#stop);
-    } catch (error) {
-      const pauseMs = nextBackoffMs(downloadBackoff, last?.pauseMs);
-      this.#failedDownload = { error, pauseMs, atMs: this.#clock.monotonicMs() };
-      throw error;
-    }
   }
 
   /** The host's OpenSSL can be stricter than the control plane's, and nginx rejects its whole configuration for one file. */

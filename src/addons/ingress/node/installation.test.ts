@@ -4,14 +4,11 @@ import { mkdirSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "n
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { planOf } from "../plan/plan.test-support.ts";
-import { hasNginx } from "./installation.ts";
-import { Proxy } from "./proxy.ts";
+import { createNginxInstaller } from "./installation.ts";
 
 test("a failed download names nginx, its version and a remedy, and is repeated at growing intervals", async (t) => {
   using scratch = mkdtempDisposableSync(join(tmpdir(), "trivet-proxy-"));
   const [dir, log] = [join(scratch.path, "ingress"), join(scratch.path, "apt.log")];
-  if (hasNginx(dir)) return t.skip("needs a host without nginx's Lua module");
   mkdirSync(dir);
   writeFileSync(
     join(scratch.path, "apt-get"),
@@ -22,11 +19,17 @@ test("a failed download names nginx, its version and a remedy, and is repeated a
   t.after(() => void (process.env["PATH"] = path));
   process.env["PATH"] = scratch.path;
   let nowMs = 0;
-  const proxy = new Proxy(dir, new AbortController().signal, () => undefined, { monotonicMs: () => nowMs });
+  const roots = { host: scratch.path, bundled: scratch.path };
+  const install = createNginxInstaller(
+    dir,
+    new AbortController().signal,
+    { monotonicMs: () => nowMs },
+    roots,
+  );
   const updatesAt = async (timeMs: number): Promise<number> => {
     nowMs = timeMs;
     await assert.rejects(
-      proxy.serve(planOf().table),
+      install(),
       /Unable to locate package.*nginx 1\.22 or later with the Lua.*runtime\/nginx.*\/usr\/local\/lib\/trivet-nginx/,
     );
     return readFileSync(log, "utf8").split(" update\n").length - 1;
