@@ -139,7 +139,7 @@ function handleAcknowledgement(raft: RaftState, progress: Progress, message: Mes
   if (from === raft.id) return;
   // The window may now have space for several messages.
   while (sendAppend(raft, from, "entriesOnly"));
-  if (from === raft.transferTarget && progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, from);
+  continueTransfer(raft, progress, from);
 }
 
 function handleHeartbeatResponse(raft: RaftState, progress: Progress, message: Message): void {
@@ -149,6 +149,7 @@ function handleHeartbeatResponse(raft: RaftState, progress: Progress, message: M
   if (progress.match < raft.log.lastIndex() || progress.state === "probe") {
     sendAppend(raft, message.from, "evenIfEmpty");
   }
+  continueTransfer(raft, progress, message.from);
   handleReadRoundResponse(raft, message);
 }
 
@@ -171,6 +172,11 @@ function handleTransfer(raft: RaftState, progress: Progress, target: NodeId): vo
   raft.transferTarget = target;
   if (progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, target);
   else sendAppend(raft, target, "evenIfEmpty");
+}
+
+/** The request is repeated, because a target ignores it until it has applied all membership changes. */
+function continueTransfer(raft: RaftState, progress: Progress, from: NodeId): void {
+  if (from === raft.transferTarget && progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, from);
 }
 
 function sendTimeoutNow(raft: RaftState, to: NodeId): void {
