@@ -90,9 +90,11 @@ export function createFakeApi(): FakeApi {
     const key = route.namespace === undefined ? (route.name ?? "") : `${route.namespace}/${route.name ?? ""}`;
     const current = objects(route.collection).get(key);
     if (request.method === "GET" && route.name === undefined) {
+      // Of all selectors, only the one for a single object is applied.
+      const name = /^metadata\.name=([^,]+)$/.exec(query.get("fieldSelector") ?? "")?.[1];
       return query.get("watch") === null
-        ? list(route)
-        : watch(route, Number(query.get("resourceVersion")), request.signal);
+        ? list({ ...route, name })
+        : watch({ ...route, name }, Number(query.get("resourceVersion")), request.signal);
     }
     if (request.method === "POST" && route.name === undefined) {
       const name =
@@ -128,7 +130,8 @@ export function createFakeApi(): FakeApi {
   function list(route: ParsedPath): HttpResponse {
     const items = [...objects(route.collection)]
       .filter(([key]) => route.namespace === undefined || key.startsWith(`${route.namespace}/`))
-      .map(([, object]) => object);
+      .map(([, object]) => object)
+      .filter(({ metadata }) => route.name === undefined || route.name === metadata.name);
     return json(200, {
       kind: "List",
       apiVersion: "v1",
@@ -159,10 +162,11 @@ export function createFakeApi(): FakeApi {
       try {
         while (!ended) {
           for (const event of queue.splice(0)) {
-            const { namespace } = event.object.metadata;
+            const { namespace, name } = event.object.metadata;
             const selected =
               event.collection === route.collection &&
-              (route.namespace === undefined || route.namespace === namespace);
+              (route.namespace === undefined || route.namespace === namespace) &&
+              (route.name === undefined || route.name === name);
             if (event.type !== "BOOKMARK" && !selected) continue;
             yield encoder.encode(`${JSON.stringify({ type: event.type, object: event.object })}\n`);
           }
