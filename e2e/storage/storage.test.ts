@@ -255,7 +255,8 @@ describe("local volumes", { skip }, () => {
     await waitFor("the purge", async () => !existsSync(path));
     await kubectl("annotate", "node", worker, "trivet.dev/eviction-hard-");
     assert.match(await trivet("n1", "undelete", "pvc/xfs", "--dry-run"), /its data cannot be restored/);
-    assert.doesNotMatch(await kubectl("get", "events"), /Evict|HasDiskPressure/);
+    // The power cuts of earlier tests can leave a TaintManagerEviction event, which is not the kubelet's.
+    assert.doesNotMatch(await kubectl("get", "events"), /\bEvict|HasDiskPressure/);
   });
 
   test("purged PVCs leave nothing behind", async () => {
