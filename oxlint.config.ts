@@ -49,7 +49,7 @@ export default defineConfig({
       },
     },
     {
-      files: ["src/lib/{host,http,tls}/*.ts", "src/addons/dashboard/page/**/*.ts"],
+      files: ["src/lib/{host,http,tls}/*.ts", "src/dashboard/page/**/*.ts"],
       rules: { "no-restricted-globals": "off", "no-restricted-properties": "off" },
     },
     // A field that the generated types require can be missing before validation.

@@ -6,9 +6,9 @@
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { withApi } from "#ops/lab/drill/cluster.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import { findContainerd, findNodeProcess } from "#ops/lab/node-process.ts";
+import { withApi } from "#lab/drill/cluster.ts";
+import { openLab } from "#lab/lab.ts";
+import { findContainerd, findNodeProcess } from "#lab/node-process.ts";
 import { launcher, must } from "../e2e/harness/harness.ts";
 import { TestLab } from "../e2e/harness/lab.ts";
 import { hasUpstream } from "../scripts/upstream.ts";

@@ -9,7 +9,7 @@ import { defaultDataDir } from "#lib/host/paths.ts";
 import { createClient } from "#kube/client/client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
-import { labSummary } from "#ops/lab/cluster.ts";
+import { labSummary } from "#lab/cluster.ts";
 import { churnNamespace } from "./churn/workload.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
 import { memoryOf } from "./datastore/process-memory.ts";

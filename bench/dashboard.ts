@@ -6,9 +6,9 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { forEachConcurrently } from "#ops/undo/object-client.ts";
-import { idleSampleIntervalMs } from "#addons/dashboard/server/sampler.ts";
-import { launchBrowser } from "../e2e/addons/dashboard/browser.ts";
-import { namespace } from "../e2e/addons/dashboard/shop.ts";
+import { idleSampleIntervalMs } from "#dashboard/server/sampler.ts";
+import { launchBrowser } from "../e2e/dashboard/browser.ts";
+import { namespace } from "../e2e/dashboard/shop.ts";
 import type { PageLoad } from "./dashboard/page.ts";
 import { measureChangeMs, measurePageLoad, openDashboard, scrollFrames } from "./dashboard/page.ts";
 import { core, pods, startHollowCluster, upTo } from "./dashboard/hollow-cluster.ts";

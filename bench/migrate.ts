@@ -9,7 +9,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { hasCode } from "#lib/base/errors.ts";
-import { programName } from "#ops/lab/processes.ts";
+import { programName } from "#lab/processes.ts";
 import { assertServes } from "../e2e/migration/source/assertions.ts";
 import { skipUnlessSource, SourceCluster } from "../e2e/migration/source/cluster.ts";
 import { startOrdering } from "../e2e/migration/source/observers.ts";

@@ -20,7 +20,7 @@ import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import type { ApiClient, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { HollowAgents } from "#ops/lab/hollow/agents.ts";
+import { HollowAgents } from "#lab/hollow/agents.ts";
 import { enterLoopbackNamespace } from "../scripts/loopback.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { cpuMsOf } from "./datastore/process-time.ts";

@@ -5,9 +5,9 @@
  *
  *     npm run bench -- survival [--quick] [--rounds 20] [--worker] [--seconds 120]
  */
-import { drill } from "#ops/lab/drill/drill.ts";
+import { drill } from "#lab/drill/drill.ts";
 import { formatOutage, serviceNotes, seconds } from "#cli/lab/drill-report.ts";
-import type { ServiceReport } from "#ops/lab/drill/drill.ts";
+import type { ServiceReport } from "#lab/drill/drill.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
 import { enableFencing, launcher, startLab, waitForFencingReady } from "./lab/lab.ts";
 import { median, printTable } from "./table.ts";

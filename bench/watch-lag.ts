@@ -5,7 +5,7 @@
  *
  *     npm run bench -- watch-lag [--quick] [--seconds 5] [--rounds 3]
  */
-import { monotonicMs } from "#ops/lab/processes.ts";
+import { monotonicMs } from "#lab/processes.ts";
 import { withBothClusters } from "./datastore/cluster.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
 import { Scratch } from "./datastore/scratch.ts";

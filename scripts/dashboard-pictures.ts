@@ -3,8 +3,8 @@
  *
  *   sudo node_modules/.bin/node scripts/dashboard-pictures.ts
  */
-import { launchBrowser, Visitor } from "../e2e/addons/dashboard/browser.ts";
-import { deployment, namespace, podSpec, shopInLab, tokenOf } from "../e2e/addons/dashboard/shop.ts";
+import { launchBrowser, Visitor } from "../e2e/dashboard/browser.ts";
+import { deployment, namespace, podSpec, shopInLab, tokenOf } from "../e2e/dashboard/shop.ts";
 import { root } from "../e2e/harness/harness.ts";
 import { TestLab } from "../e2e/harness/lab.ts";
 import { runOnTestHost } from "./test-host.ts";

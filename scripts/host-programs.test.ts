@@ -8,7 +8,7 @@ import { programsInModule, programsInScript } from "./host-programs.ts";
 test("every program that Trivet runs is declared in src/lib/host/programs.ts", () => {
   const files = globSync(["trivet", "src/**/*.{ts,sh}", "packaging/archive/*"], {
     cwd: root,
-    exclude: ["**/*.test*.ts", "src/{kube,sim}/**", "src/addons/dashboard/page/**"],
+    exclude: ["**/*.test*.ts", "src/{kube,sim}/**", "src/dashboard/page/**"],
   });
   const shipped = ["trivet", "kubectl"];
   const undeclared = files.flatMap((file) =>

@@ -8,11 +8,11 @@
  */
 import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
-import { removeCgroups } from "#ops/lab/cgroups.ts";
-import { attachOn, boot, powerOff } from "#ops/lab/host.ts";
-import { initialLabState } from "#ops/lab/layout.ts";
-import { signal } from "#ops/lab/processes.ts";
-import type { LabState } from "#ops/lab/state.ts";
+import { removeCgroups } from "#lab/cgroups.ts";
+import { attachOn, boot, powerOff } from "#lab/host.ts";
+import { initialLabState } from "#lab/layout.ts";
+import { signal } from "#lab/processes.ts";
+import type { LabState } from "#lab/state.ts";
 
 const setupScript = `
 # A node takes its address from the default route. This route leads nowhere.

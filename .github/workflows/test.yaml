@@ -36,6 +36,8 @@ jobs:
         group:
           [
             addons,
+            dashboard,
+            ingress,
             api,
             clients,
             compat,

@@ -7,8 +7,8 @@ import type { Client } from "#kube/client/types.ts";
 import { nodes } from "#control-plane/controllers/kubernetes.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
-import type { Lab } from "#ops/lab/lab.ts";
-import { findProcess } from "#ops/lab/node-process.ts";
+import type { Lab } from "#lab/lab.ts";
+import { findProcess } from "#lab/node-process.ts";
 import { waitFor } from "../../e2e/harness/harness.ts";
 import { maskKubeletSysctls, upstreamPrograms } from "../../scripts/upstream.ts";
 

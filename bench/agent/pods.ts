@@ -7,7 +7,7 @@ import type { Client, Informer } from "#kube/client/types.ts";
 import { pods } from "#control-plane/controllers/kubernetes.ts";
 import type { Pod } from "#control-plane/controllers/kubernetes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { quiet } from "../../e2e/harness/containers.ts";
 import { waitFor } from "../../e2e/harness/harness.ts";
 

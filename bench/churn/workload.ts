@@ -5,7 +5,7 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import type { ApiClient, Informer, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
-import { isReady, resources } from "#ops/lab/drill/cluster.ts";
+import { isReady, resources } from "#lab/drill/cluster.ts";
 import { quiet } from "../../e2e/harness/containers.ts";
 import { waitFor } from "../../e2e/harness/harness.ts";
 import { structural } from "../../e2e/api/large-crds.ts";

@@ -9,10 +9,10 @@ import { httpsTransport } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { HollowPod } from "#ops/lab/hollow/plan.ts";
-import { hostIp, nodeObject, runningStatus } from "#ops/lab/hollow/plan.ts";
+import type { HollowPod } from "#lab/hollow/plan.ts";
+import { hostIp, nodeObject, runningStatus } from "#lab/hollow/plan.ts";
 import { forEachConcurrently } from "#ops/undo/object-client.ts";
-import { deployment, namespace, podSpec, tokenOf } from "../../e2e/addons/dashboard/shop.ts";
+import { deployment, namespace, podSpec, tokenOf } from "../../e2e/dashboard/shop.ts";
 import { Kubectl } from "../../e2e/harness/harness.ts";
 import { serveApi } from "../../e2e/harness/api-node.ts";
 

@@ -1,7 +1,7 @@
 /** Dashboard measurements that run in the browser. They use the browser's clock and end when the frame is drawn. */
 import type { Browser } from "playwright-core";
-import { Visitor } from "../../e2e/addons/dashboard/browser.ts";
-import { namespace, podSpec } from "../../e2e/addons/dashboard/shop.ts";
+import { Visitor } from "../../e2e/dashboard/browser.ts";
+import { namespace, podSpec } from "../../e2e/dashboard/shop.ts";
 import type { HollowCluster } from "./hollow-cluster.ts";
 import { core, pods } from "./hollow-cluster.ts";
 

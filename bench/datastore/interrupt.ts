@@ -1,6 +1,6 @@
 /** Injects a fault into the leader while clients write through another member. */
 import { setTimeout as delay } from "node:timers/promises";
-import { monotonicMs } from "#ops/lab/processes.ts";
+import { monotonicMs } from "#lab/processes.ts";
 import type { Cluster } from "./cluster-interface.ts";
 import type { Acknowledged } from "./steady-writes.ts";
 import { steadyPrefix } from "./steady-writes.ts";

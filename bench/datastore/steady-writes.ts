@@ -1,6 +1,6 @@
 /** Writes continuously through failures, and computes the gaps that a fault causes in acknowledged writes. */
 import { setTimeout as delay } from "node:timers/promises";
-import { monotonicMs } from "#ops/lab/processes.ts";
+import { monotonicMs } from "#lab/processes.ts";
 import type { Client } from "./client.ts";
 
 export interface SteadyWrites {

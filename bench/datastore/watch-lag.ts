@@ -3,7 +3,7 @@
  * each event arrives. All times come from the host's monotonic clock, so they are comparable across processes.
  */
 import { setTimeout as delay } from "node:timers/promises";
-import { monotonicMs } from "#ops/lab/processes.ts";
+import { monotonicMs } from "#lab/processes.ts";
 import type { Client } from "./client.ts";
 import { percentile } from "./percentile.ts";
 

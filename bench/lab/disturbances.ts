@@ -5,7 +5,7 @@ import type { Client, Informer, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import type { EndpointSlice } from "#kube/kinds/types/discovery-v1.d.ts";
-import { isReady, resources } from "#ops/lab/drill/cluster.ts";
+import { isReady, resources } from "#lab/drill/cluster.ts";
 
 export const disturbances = [
   "endpoints withdrawn",

@@ -1,10 +1,10 @@
 /** Starts a three-node lab for a benchmark. `run.ts` provides a temporary test host that is removed on any exit. */
 import { waitUntil } from "#lib/async/wait.ts";
-import { labUp, trivetProgram } from "#ops/lab/cluster.ts";
-import { conditionOf, readSnapshot, withApi } from "#ops/lab/drill/cluster.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
-import type { LabOptions } from "#ops/lab/layout.ts";
+import { labUp, trivetProgram } from "#lab/cluster.ts";
+import { conditionOf, readSnapshot, withApi } from "#lab/drill/cluster.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import type { LabOptions } from "#lab/layout.ts";
 
 export const launcher = new URL("../../trivet", import.meta.url).pathname;
 

@@ -6,14 +6,14 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { providedRoot } from "#addons/ingress/node/installation.ts";
-import { gatewayGroup } from "#addons/ingress/plan/gateway-api.ts";
+import { providedRoot } from "#ingress/node/installation.ts";
+import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
 import { ingressPrograms } from "../../scripts/test-programs/ingress.ts";
 import { loadBalancerService, fetchPage, webPod } from "../network/addresses/web.ts";
-import { launchBrowser, skipUnlessBrowser } from "./dashboard/browser.ts";
+import { launchBrowser, skipUnlessBrowser } from "../dashboard/browser.ts";
 import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
-import { filter, gateway, route, rule } from "./ingress/scenarios.ts";
-import { skipUnlessNginx } from "./ingress/stage.ts";
+import { filter, gateway, route, rule } from "../ingress/scenarios.ts";
+import { skipUnlessNginx } from "../ingress/stage.ts";
 import { TestLab } from "../harness/lab.ts";
 
 async function statusAt(address: string, url = "http://demo.test"): Promise<string> {

@@ -6,9 +6,9 @@ import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { block, directives, lua } from "#addons/ingress/config/directives.ts";
-import { layout } from "#addons/ingress/node/installation.ts";
-import type { Candidate, Filter } from "#addons/ingress/plan/model.ts";
+import { block, directives, lua } from "#ingress/config/directives.ts";
+import { layout } from "#ingress/node/installation.ts";
+import type { Candidate, Filter } from "#ingress/plan/model.ts";
 import { retry } from "#lib/async/wait.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
@@ -26,7 +26,7 @@ before(async () => {
   if (skip) return;
   preinstallNginx(dir);
   const unpacked = (path: string) => join(dir, "package", path);
-  const scripts = join(import.meta.dirname, "../../src/addons/ingress/node/scripts");
+  const scripts = join(import.meta.dirname, "../../src/ingress/node/scripts");
   const runCase = `ngx.print(require("cjson").encode({ pcall(dofile, "${dir}/case.lua") }))`;
   const configuration = directives([
     ["ndk_http", "ngx_http_lua"].map((name) => `load_module ${unpacked(layout.modules)}/${name}_module.so`),

@@ -6,25 +6,25 @@
  */
 import { test } from "node:test";
 import { readTail } from "#lib/host/file-tail.ts";
-import { accessControlScenarios } from "./ingress/access-control.ts";
-import { authenticationScenarios } from "./ingress/authentication.ts";
-import { forwardingScenarios } from "./ingress/forwarding.ts";
-import { chartScenarios } from "./ingress/charts.ts";
-import { expectResponses, startPod } from "./ingress/clients.ts";
-import { browserScenarios } from "./ingress/browsers.ts";
-import { gatewayScenarios } from "./ingress/gateways.ts";
-import { grpcRouteScenarios } from "./ingress/grpc-routes.ts";
-import { guardScenarios } from "./ingress/guards.ts";
-import { httpRouteScenarios } from "./ingress/http-routes.ts";
-import { ingress, ingressScenarios } from "./ingress/ingresses.ts";
-import { acmeScenarios } from "./ingress/acme.ts";
-import { enableBesideAnotherServer, lifecycleScenarios } from "./ingress/lifecycle.ts";
-import { largeHeaderScenarios } from "./ingress/large-headers.ts";
-import { listenerScenarios } from "./ingress/listeners.ts";
-import { tlsRouteScenarios } from "./ingress/tls-routes.ts";
-import { ownAddressScenarios } from "./ingress/own-addresses.ts";
-import { secretFileScenarios } from "./ingress/secret-files.ts";
-import { named, service, skipUnlessNginx, startStage } from "./ingress/stage.ts";
+import { accessControlScenarios } from "../ingress/access-control.ts";
+import { authenticationScenarios } from "../ingress/authentication.ts";
+import { forwardingScenarios } from "../ingress/forwarding.ts";
+import { chartScenarios } from "../ingress/charts.ts";
+import { expectResponses, startPod } from "../ingress/clients.ts";
+import { browserScenarios } from "../ingress/browsers.ts";
+import { gatewayScenarios } from "../ingress/gateways.ts";
+import { grpcRouteScenarios } from "../ingress/grpc-routes.ts";
+import { guardScenarios } from "../ingress/guards.ts";
+import { httpRouteScenarios } from "../ingress/http-routes.ts";
+import { ingress, ingressScenarios } from "../ingress/ingresses.ts";
+import { acmeScenarios } from "../ingress/acme.ts";
+import { enableBesideAnotherServer, lifecycleScenarios } from "../ingress/lifecycle.ts";
+import { largeHeaderScenarios } from "../ingress/large-headers.ts";
+import { listenerScenarios } from "../ingress/listeners.ts";
+import { tlsRouteScenarios } from "../ingress/tls-routes.ts";
+import { ownAddressScenarios } from "../ingress/own-addresses.ts";
+import { secretFileScenarios } from "../ingress/secret-files.ts";
+import { named, service, skipUnlessNginx, startStage } from "../ingress/stage.ts";
 
 const scenarios = {
   ...ingressScenarios,

@@ -4,7 +4,7 @@
  */
 import { createClient } from "#kube/client/client.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
-import { HollowAgents } from "#ops/lab/hollow/agents.ts";
+import { HollowAgents } from "#lab/hollow/agents.ts";
 import { startControlPlane } from "../../scripts/serve-control-plane.ts";
 
 export interface HollowCluster {

@@ -7,7 +7,7 @@ import { homedir } from "node:os";
 import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import type { ImageOverview } from "#ops/images/shared-images.ts";
-import { labStatus } from "#ops/lab/cluster.ts";
+import { labStatus } from "#lab/cluster.ts";
 import { residentMb } from "../../bench/datastore/process-time.ts";
 import { launcher, must, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";

@@ -5,7 +5,7 @@
 import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { defaultLabDir } from "#ops/lab/lab.ts";
+import { defaultLabDir } from "#lab/lab.ts";
 import { describeMemory, enableVirtualIp, killLeaders, startCluster } from "./cluster.ts";
 import { countTests, runTests } from "./ginkgo.ts";
 import { readKnownFailures } from "./known-failures.ts";

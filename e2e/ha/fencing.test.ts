@@ -7,9 +7,9 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
-import { processesOf } from "#ops/lab/cgroups.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import { programName } from "#ops/lab/processes.ts";
+import { processesOf } from "#lab/cgroups.ts";
+import { openLab } from "#lab/lab.ts";
+import { programName } from "#lab/processes.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 

@@ -9,9 +9,9 @@ import { after, before, describe, test } from "node:test";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import type { Pod, PodSpec } from "#node/kubelet/types.ts";
-import { hostCgroups } from "#ops/lab/cgroups.ts";
-import { createLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { hostCgroups } from "#lab/cgroups.ts";
+import { createLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { Kubectl, launcher, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { idle, isReady, main } from "../node/pods/scenario.ts";
 

@@ -38,7 +38,7 @@ test("the packed file runs a node with pods from below node_modules", { skip: sk
   await must(launcher, ["up", "--etcd-api"], options);
   assert.match(await must(launcher, ["demo"], options), /The demo is available at/);
   assert.match(await must(launcher, ["sql", "select 6 * 7"], options), /42/);
-  const stylesIn = (cwd: string) => globSync("src/addons/dashboard/**/*.css", { cwd }).sort();
+  const stylesIn = (cwd: string) => globSync("src/dashboard/**/*.css", { cwd }).sort();
   assert.notDeepEqual(stylesIn(root), []);
   assert.deepEqual(stylesIn(dirname(launcher)), stylesIn(root));
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { afterEach, test } from "node:test";
-import { createLab } from "#ops/lab/lab.ts";
+import { createLab } from "#lab/lab.ts";
 import { skipUnlessRoot } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { nextVersion, packNextRelease } from "../ops/upgrade/releases.ts";

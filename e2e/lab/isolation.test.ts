@@ -5,8 +5,8 @@ import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { createLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { createLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { must, root, run, skipUnlessRoot } from "../harness/harness.ts";
 
 describe("a lab on a machine that forwards packets and runs a node", { skip: skipUnlessRoot }, () => {
@@ -17,7 +17,7 @@ describe("a lab on a machine that forwards packets and runs a node", { skip: ski
     outer.mustRun("n1", [
       process.execPath,
       "-e",
-      `import { createLab, openLab } from "${root}/src/ops/lab/lab.ts"; ${code}`,
+      `import { createLab, openLab } from "${root}/src/lab/lab.ts"; ${code}`,
     ]);
   const onHost = (script: string) =>
     withLab(`console.log(await (await openLab()).mustRun("n1", ["sh", "-c", ${JSON.stringify(script)}]))`);

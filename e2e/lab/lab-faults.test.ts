@@ -7,9 +7,9 @@ import { after, before, test } from "node:test";
 import { waitUntil } from "#lib/async/wait.ts";
 import { execute } from "#lib/host/subprocess.ts";
 
-import { shutDownImage } from "#ops/lab/disk-shutdown.ts";
-import { createLab, openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { shutDownImage } from "#lab/disk-shutdown.ts";
+import { createLab, openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { waitTimeoutMs, skipUnlessRoot } from "../harness/harness.ts";
 
 /** Not in /tmp, which the hosts of two test runs share. */

@@ -6,10 +6,10 @@ import { waitUntil } from "#lib/async/wait.ts";
 
 import { labWatchdogPath } from "#lib/host/paths.ts";
 import { execute } from "#lib/host/subprocess.ts";
-import { cgroupHierarchies } from "#ops/lab/cgroups.ts";
-import { createLab, openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
-import { identifyProcess, isAlive } from "#ops/lab/processes.ts";
+import { cgroupHierarchies } from "#lab/cgroups.ts";
+import { createLab, openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import { identifyProcess, isAlive } from "#lab/processes.ts";
 import { formatStatus } from "#cli/lab/cluster.ts";
 import { waitTimeoutMs } from "../harness/harness.ts";
 

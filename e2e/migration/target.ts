@@ -7,7 +7,7 @@ import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { readState } from "#migration/run/state.ts";
 import type { MigrationState, Phase } from "#migration/run/state.ts";
-import type { CommandResult } from "#ops/lab/host.ts";
+import type { CommandResult } from "#lab/host.ts";
 import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
 import { Kubectl, launcher, waitFor, waitTimeoutMs } from "../harness/harness.ts";
 import type { SourceCluster } from "./source/cluster.ts";

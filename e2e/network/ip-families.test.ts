@@ -6,7 +6,7 @@ import { demoImageName } from "#node/kubelet/images/images.ts";
 import { joinHostPort, stripBrackets, unmapIpv4 } from "#lib/base/host-port.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
-import { openLab } from "#ops/lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
 import type { EndpointSlice, Node, Pod, Service } from "#network/state/objects.ts";
 import { run, skipUnlessSlow, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { assertAllConnect, clientsOn } from "./addresses/connections.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { openLab } from "#ops/lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
 import { connectionError } from "./addresses/connecting-client.ts";
 import { assertAllConnect, clientsOn } from "./addresses/connections.ts";
 import { measureOutage } from "./addresses/outage.ts";

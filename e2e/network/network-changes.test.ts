@@ -5,8 +5,8 @@ import { after, before, describe, test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 
 import { demoImage } from "#ops/setup/demo.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 

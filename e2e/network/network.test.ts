@@ -7,8 +7,8 @@ import { mkdir, readFile, rename, rm, writeFile } from "node:fs/promises";
 import { after, before, test } from "node:test";
 import { waitUntil } from "#lib/async/wait.ts";
 
-import { createLab, openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { createLab, openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { waitTimeoutMs, python, waitFor } from "../harness/harness.ts";
 import { iptablesFirewall, nftablesFirewall } from "./firewalls.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { createLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { createLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { hasKubectl, Kubectl, launcher, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";

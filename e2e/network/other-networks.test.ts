@@ -6,10 +6,10 @@ import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import type { Lab } from "#ops/lab/lab.ts";
-import { createLab } from "#ops/lab/lab.ts";
-import { findProcess } from "#ops/lab/node-process.ts";
-import { signal, waitForExit } from "#ops/lab/processes.ts";
+import type { Lab } from "#lab/lab.ts";
+import { createLab } from "#lab/lab.ts";
+import { findProcess } from "#lab/node-process.ts";
+import { signal, waitForExit } from "#lab/processes.ts";
 import { loadBalancerService, fetchPage, webPod } from "./addresses/web.ts";
 import {
   hasKubectl,

@@ -14,7 +14,7 @@ import type { LayerEntry } from "#node/kubelet/images/docker-archive.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";
 import { hostArchitecture } from "#node/kubelet/images/images.ts";
 import { named, OciLayout } from "#node/kubelet/images/oci-layout.test-support.ts";
-import { openLab } from "#ops/lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { skipUnlessRoot, waitTimeoutMs } from "../harness/harness.ts";
 import { ownDisks, TestLab } from "../harness/lab.ts";

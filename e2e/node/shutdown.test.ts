@@ -4,7 +4,7 @@ import { statSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { isAlive, runtimeProcesses } from "#node/kubelet/containerd-processes.ts";
 import type { Pod } from "#node/kubelet/types.ts";
-import { openLab } from "#ops/lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
 import { launcher, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { TestLab, ownDisks } from "../harness/lab.ts";
 import { container, idle, isReady, main, runs } from "./pods/scenario.ts";

@@ -9,7 +9,7 @@ import { findCniPlugins } from "#lib/host/paths.ts";
 import type { CheckResult } from "#ops/check/result.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
-import { skipUnlessNginx } from "../addons/ingress/stage.ts";
+import { skipUnlessNginx } from "../ingress/stage.ts";
 import { launcher, must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import type { Outcome } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";

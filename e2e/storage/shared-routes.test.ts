@@ -22,12 +22,9 @@ import {
   exportRoutes,
   nfsPort,
   serverAddress,
-} from "#addons/local-storage/replication/sharing/routes.ts";
-import type { Route } from "#addons/local-storage/replication/sharing/routes.ts";
-import {
-  addLinkCommand,
-  configureLinkCommands,
-} from "#addons/local-storage/replication/sharing/server-link.ts";
+} from "#storage/local/replication/sharing/routes.ts";
+import type { Route } from "#storage/local/replication/sharing/routes.ts";
+import { addLinkCommand, configureLinkCommands } from "#storage/local/replication/sharing/server-link.ts";
 import { skipUnlessRoot } from "../harness/harness.ts";
 import { firewallsOfBothFamilies } from "../network/firewalls.ts";
 

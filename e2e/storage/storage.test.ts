@@ -5,7 +5,7 @@ import { after, before, describe, test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { findExecutable } from "#lib/host/paths.ts";
-import { openLab } from "#ops/lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
 import { runCrashTest } from "../node/crashes/crashes.ts";
 import {
   must,

@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { FakeQuotas, quiet } from "#addons/local-storage/node/fakes.test-support.ts";
-import { holeBytes } from "#addons/local-storage/node/image-files.ts";
-import { VolumeStore } from "#addons/local-storage/node/store.ts";
-import { hostTools } from "#addons/local-storage/node/tools.ts";
-import type { Tools } from "#addons/local-storage/node/tools.ts";
-import type { Placement } from "#addons/local-storage/plan/calls.ts";
-import { mebibyte } from "#addons/local-storage/plan/placement.ts";
+import { FakeQuotas, quiet } from "#storage/local/node/fakes.test-support.ts";
+import { holeBytes } from "#storage/local/node/image-files.ts";
+import { VolumeStore } from "#storage/local/node/store.ts";
+import { hostTools } from "#storage/local/node/tools.ts";
+import type { Tools } from "#storage/local/node/tools.ts";
+import type { Placement } from "#storage/local/plan/calls.ts";
+import { mebibyte } from "#storage/local/plan/placement.ts";
 import { must, skipUnlessRoot as skip } from "../harness/harness.ts";
 
 /** Creates the volume "a" with one file. */

@@ -9,12 +9,12 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { quiet } from "#addons/local-storage/node/fakes.test-support.ts";
-import { storeOf, thawVolumes } from "#addons/local-storage/node/removal.ts";
-import { VolumeStore } from "#addons/local-storage/node/store.ts";
-import { hostTools } from "#addons/local-storage/node/tools.ts";
-import type { Tools } from "#addons/local-storage/node/tools.ts";
-import { mebibyte } from "#addons/local-storage/plan/placement.ts";
+import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { storeOf, thawVolumes } from "#storage/local/node/removal.ts";
+import { VolumeStore } from "#storage/local/node/store.ts";
+import { hostTools } from "#storage/local/node/tools.ts";
+import type { Tools } from "#storage/local/node/tools.ts";
+import { mebibyte } from "#storage/local/plan/placement.ts";
 import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 
 const skip = skipUnlessRoot || (!findExecutable("mkfs.ext4") && needs.debianPackages);

@@ -7,11 +7,11 @@ import type { TestContext } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { shutDownImage } from "#ops/lab/disk-shutdown.ts";
-import { quiet } from "#addons/local-storage/node/fakes.test-support.ts";
-import { VolumeStore } from "#addons/local-storage/node/store.ts";
-import type { NewVolume, Placement } from "#addons/local-storage/plan/calls.ts";
-import { mebibyte } from "#addons/local-storage/plan/placement.ts";
+import { shutDownImage } from "#lab/disk-shutdown.ts";
+import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { VolumeStore } from "#storage/local/node/store.ts";
+import type { NewVolume, Placement } from "#storage/local/plan/calls.ts";
+import { mebibyte } from "#storage/local/plan/placement.ts";
 import { must, run, skipUnlessRoot } from "../harness/harness.ts";
 
 const skip = skipUnlessRoot || (!["mkfs.ext4", "mkfs.xfs"].every(findExecutable) && needs.debianPackages);

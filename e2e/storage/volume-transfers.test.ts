@@ -10,12 +10,12 @@ import type { TestContext } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { FakeQuotas, quiet } from "#addons/local-storage/node/fakes.test-support.ts";
-import { VolumeStore } from "#addons/local-storage/node/store.ts";
-import type { Placement } from "#addons/local-storage/plan/calls.ts";
-import { mebibyte } from "#addons/local-storage/plan/placement.ts";
-import { transferProtocol, volumeStreams } from "#addons/volume-backup/on-demand.ts";
-import { exportVolume, importVolume } from "#addons/volume-backup/transfer/client.ts";
+import { FakeQuotas, quiet } from "#storage/local/node/fakes.test-support.ts";
+import { VolumeStore } from "#storage/local/node/store.ts";
+import type { Placement } from "#storage/local/plan/calls.ts";
+import { mebibyte } from "#storage/local/plan/placement.ts";
+import { transferProtocol, volumeStreams } from "#storage/backup/on-demand.ts";
+import { exportVolume, importVolume } from "#storage/backup/transfer/client.ts";
 import { must, python, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 
 const skip =

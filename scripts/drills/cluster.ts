@@ -2,9 +2,9 @@
 import { mkdirSync, readdirSync, readFileSync, statfsSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { waitUntil } from "#lib/async/wait.ts";
-import { createLab, openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
-import { signal, waitForExit } from "#ops/lab/processes.ts";
+import { createLab, openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import { signal, waitForExit } from "#lab/processes.ts";
 import type { PeerAuthority } from "#datastore/replica/peers/certificates.test-support.ts";
 import { createPeerAuthority } from "#datastore/replica/peers/certificates.test-support.ts";
 import type { JoinGrant, ReplicaStatus } from "#datastore/replica/types.ts";

@@ -2,7 +2,7 @@
 import { hash } from "node:crypto";
 import { readdirSync, readFileSync, realpathSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
-import { hostLibraries, layout as nginxLayout } from "#addons/ingress/node/installation.ts";
+import { hostLibraries, layout as nginxLayout } from "#ingress/node/installation.ts";
 import { manifestName } from "#release/manifest.ts";
 import type { Architecture } from "#release/manifest.ts";
 import { contents, iptablesNames, runtimeDirectories, suite } from "./archive-contents.ts";

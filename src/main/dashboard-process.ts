@@ -14,9 +14,9 @@ import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listTrackedObjects } from "#ops/undo/object-client.ts";
-import type { WorkerTask, ChangeHistory } from "#addons/dashboard/protocol.ts";
-import { serveWorkerTasks } from "#addons/dashboard/server/worker-process.ts";
-import { restoreObject, readHistory } from "#addons/dashboard/server/history.ts";
+import type { WorkerTask, ChangeHistory } from "#dashboard/protocol.ts";
+import { serveWorkerTasks } from "#dashboard/server/worker-process.ts";
+import { restoreObject, readHistory } from "#dashboard/server/history.ts";
 import { readReport } from "#control-plane/manager/resilience-report.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 

@@ -11,9 +11,9 @@
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { after, afterEach, before, beforeEach, describe, test } from "node:test";
-import { labUp, trivetProgram } from "#ops/lab/cluster.ts";
-import { isReady } from "#ops/lab/drill/cluster.ts";
-import { nodeService, openLab } from "#ops/lab/lab.ts";
+import { labUp, trivetProgram } from "#lab/cluster.ts";
+import { isReady } from "#lab/drill/cluster.ts";
+import { nodeService, openLab } from "#lab/lab.ts";
 import { launcher, must, skipUnlessRoot, waitFor } from "../../harness/harness.ts";
 import { TestLab, ownDisks } from "../../harness/lab.ts";
 import { checkOut, earlierReleases, skipUnlessHistory } from "../../ops/upgrade/releases.ts";

@@ -5,17 +5,17 @@
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
-import { DrillClient } from "#ops/lab/drill/client.ts";
-import { conditionOf, isReady, readClusterStatus, readSnapshot, withApi } from "#ops/lab/drill/cluster.ts";
-import type { Snapshot } from "#ops/lab/drill/cluster.ts";
-import { findStableTargets } from "#ops/lab/drill/drill.ts";
-import { countFailed, isHealthy, outageOf } from "#ops/lab/drill/outages.ts";
+import { DrillClient } from "#lab/drill/client.ts";
+import { conditionOf, isReady, readClusterStatus, readSnapshot, withApi } from "#lab/drill/cluster.ts";
+import type { Snapshot } from "#lab/drill/cluster.ts";
+import { findStableTargets } from "#lab/drill/drill.ts";
+import { countFailed, isHealthy, outageOf } from "#lab/drill/outages.ts";
 import { formatOutage } from "#cli/lab/drill-report.ts";
-import { deploySamples } from "#ops/lab/drill/samples.ts";
-import { chooseTargets } from "#ops/lab/drill/targets.ts";
-import type { Target } from "#ops/lab/drill/targets.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import { monotonicMs } from "#ops/lab/processes.ts";
+import { deploySamples } from "#lab/drill/samples.ts";
+import { chooseTargets } from "#lab/drill/targets.ts";
+import type { Target } from "#lab/drill/targets.ts";
+import { openLab } from "#lab/lab.ts";
+import { monotonicMs } from "#lab/processes.ts";
 import { waitFor } from "../../harness/harness.ts";
 import { UniquenessWatch } from "./uniqueness.ts";
 

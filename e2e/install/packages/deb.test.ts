@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { dirname } from "node:path";
 import { test } from "node:test";
-import { createLab } from "#ops/lab/lab.ts";
+import { createLab } from "#lab/lab.ts";
 import { must, skipUnlessRoot } from "../../harness/harness.ts";
 import { buildTestPackage } from "./test-package.ts";
 

@@ -3,10 +3,10 @@ import { cpSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from
 import { dirname, join } from "node:path";
 import { findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { labDown } from "#ops/lab/cluster.ts";
-import type { CommandResult, RunOptions } from "#ops/lab/host.ts";
-import { createLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { labDown } from "#lab/cluster.ts";
+import type { CommandResult, RunOptions } from "#lab/host.ts";
+import { createLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { clients, cliTools, openssh, postgresPrograms } from "../../../scripts/test-programs/clients.ts";
 import { hasIngressPrograms } from "../../../scripts/test-programs/ingress.ts";
 import { maskKubeletSysctls, upstreamPrograms } from "../../../scripts/upstream.ts";

@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import { processesOf } from "#ops/lab/cgroups.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import { programName } from "#ops/lab/processes.ts";
+import { processesOf } from "#lab/cgroups.ts";
+import { openLab } from "#lab/lab.ts";
+import { programName } from "#lab/processes.ts";
 
 export interface Client {
   name: string;

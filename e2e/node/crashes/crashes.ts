@@ -19,11 +19,11 @@ import {
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { isPodFinished, isPodReady } from "#control-plane/controllers/pod.ts";
-import { withApi } from "#ops/lab/drill/cluster.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
-import { findContainerd, findNodeProcess } from "#ops/lab/node-process.ts";
-import { isAlive, signal, waitForExit } from "#ops/lab/processes.ts";
+import { withApi } from "#lab/drill/cluster.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
+import { findContainerd, findNodeProcess } from "#lab/node-process.ts";
+import { isAlive, signal, waitForExit } from "#lab/processes.ts";
 import { quiet } from "../../harness/containers.ts";
 import { startAttacher } from "../../storage/csi/attacher.ts";
 import { waitFor } from "../../harness/harness.ts";

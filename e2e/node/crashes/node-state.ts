@@ -4,7 +4,7 @@
  */
 import type { Pod } from "#control-plane/controllers/kubernetes.ts";
 import { isPodFinished } from "#control-plane/controllers/pod.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 
 const data = "/var/lib/trivet";
 const ctr = `ctr --address ${data}/containerd/c.sock --namespace k8s.io`;

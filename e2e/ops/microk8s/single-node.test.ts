@@ -7,7 +7,7 @@ import { zstdCompressSync } from "node:zlib";
 import { parse } from "yaml";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { findRegistryBinary } from "#addons/registry/binary.ts";
 import { hasIngressPrograms, preinstallNginx } from "../../../scripts/test-programs/ingress.ts";
 import { registryCache } from "../../../scripts/test-programs/registry.ts";

@@ -9,9 +9,9 @@ import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { version } from "#lib/base/version.ts";
-import { labUp, trivetProgram } from "#ops/lab/cluster.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import type { Lab } from "#ops/lab/lab.ts";
+import { labUp, trivetProgram } from "#lab/cluster.ts";
+import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import {
   hasKubectl,
   Kubectl,

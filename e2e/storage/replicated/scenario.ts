@@ -9,7 +9,7 @@ import type {
 } from "#control-plane/controllers/kubernetes.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
 import type { ReplicatedVolume, ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
-import { handleOf } from "#addons/local-storage/plan/objects.ts";
+import { handleOf } from "#storage/local/plan/objects.ts";
 import type { GuestCluster } from "../../guests/cluster.ts";
 import type { Guest } from "../../guests/guest.ts";
 import { waitFor } from "../../harness/harness.ts";

@@ -10,7 +10,7 @@ import { parseAddonArguments } from "./arguments.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { resolveCustomAddonName, isAddonSource } from "#addons/installer/source.ts";
 import type { AddonSource } from "#addons/installer/source.ts";
-import { waitForAddons } from "#addons/readiness/wait.ts";
+import { waitForAddons } from "./readiness/wait.ts";
 import { splitAddonWord, translateAddons } from "#migration/microk8s/addon-names.ts";
 import type { AddonRequest } from "#migration/microk8s/addon-names.ts";
 import { applyAddonSettings, describeRequest } from "#migration/microk8s/addons.ts";

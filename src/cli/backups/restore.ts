@@ -13,7 +13,7 @@ import { tryReadIdentity, restoreCluster, restoredNode, restoreKeysOnly } from "
 import { describeVolumeVerification } from "#ops/recovery/replicated-volumes.ts";
 import { requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
-import { findManifest } from "#addons/volume-backup/manifest-files.ts";
+import { findManifest } from "#storage/backup/manifest-files.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { parseRevisionOrTime, settingsFromFlags } from "../shared/flags.ts";
 import { printable } from "../shared/output.ts";

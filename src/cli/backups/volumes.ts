@@ -2,11 +2,11 @@
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { withCluster } from "#ops/admin-client/node-access.ts";
 import type { BackupLocationFlags } from "#ops/backup/catalog.ts";
-import { describeOmission } from "#addons/volume-backup/plan/manifest.ts";
-import type { RestoreFlags } from "#addons/volume-backup/plan/restore-request.ts";
-import { parseRestoreRequest } from "#addons/volume-backup/plan/restore-request.ts";
-import { restoreVolumes } from "#addons/volume-backup/restore.ts";
-import { openVolumeBackup } from "#addons/volume-backup/stored.ts";
+import { describeOmission } from "#storage/backup/plan/manifest.ts";
+import type { RestoreFlags } from "#storage/backup/plan/restore-request.ts";
+import { parseRestoreRequest } from "#storage/backup/plan/restore-request.ts";
+import { restoreVolumes } from "#storage/backup/restore.ts";
+import { openVolumeBackup } from "#storage/backup/stored.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { json, printable, table } from "../shared/output.ts";
 

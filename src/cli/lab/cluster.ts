@@ -4,9 +4,9 @@
  */
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { ipFamilies } from "#ops/config/values.ts";
-import { labAddNode, labUp, trivetProgram } from "#ops/lab/cluster.ts";
-import { defaultLabDir } from "#ops/lab/lab.ts";
-import type { HostStatus, Lab } from "#ops/lab/lab.ts";
+import { labAddNode, labUp, trivetProgram } from "#lab/cluster.ts";
+import { defaultLabDir } from "#lab/lab.ts";
+import type { HostStatus, Lab } from "#lab/lab.ts";
 import { parsePodFailover } from "#ops/setup/pod-failover-time.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { trivetCommand } from "../shared/hints.ts";

@@ -1,7 +1,7 @@
 /** Declares the `trivet lab` subcommands. Their implementations are loaded on demand. */
 import { dirname } from "node:path";
 import type { Command } from "commander";
-import type { Lab } from "#ops/lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import type { CommandContext } from "../shared/context.ts";
 import {
   durationOption,
@@ -74,7 +74,7 @@ function addLifecycleCommands(lab: Command, context: CommandContext): void {
     .description("remove the lab and all its data")
     .action(async () => {
       requireLabRoot();
-      const removed = await (await import("#ops/lab/cluster.ts")).labDown();
+      const removed = await (await import("#lab/cluster.ts")).labDown();
       context.progress.line(removed ? "the lab was removed" : "there is no lab: nothing to do");
     });
 }
@@ -237,7 +237,7 @@ function requireLabRoot(): void {
 
 async function openLab(): Promise<Lab> {
   requireLabRoot();
-  return (await import("#ops/lab/lab.ts")).openLab();
+  return (await import("#lab/lab.ts")).openLab();
 }
 
 function parseCount(text: string, flag: string, min: number, max = 32): number {

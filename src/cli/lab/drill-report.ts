@@ -2,9 +2,9 @@
  * Formats the report of `trivet lab drill`, which powers off one node of a local test cluster and measures each
  * Service's outage. Performs no I/O.
  */
-import type { DrillReport, ServiceReport } from "#ops/lab/drill/drill.ts";
-import type { Outage, Span } from "#ops/lab/drill/outages.ts";
-import { apiService } from "#ops/lab/drill/targets.ts";
+import type { DrillReport, ServiceReport } from "#lab/drill/drill.ts";
+import type { Outage, Span } from "#lab/drill/outages.ts";
+import { apiService } from "#lab/drill/targets.ts";
 import { table } from "../shared/output.ts";
 
 const timelineCells = 24;

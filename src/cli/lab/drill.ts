@@ -1,8 +1,8 @@
 /** `trivet lab drill`: powers off one node of the lab (a local test cluster) and prints each Service's outage. */
 import type { CommandContext } from "../shared/context.ts";
-import { openLab } from "#ops/lab/lab.ts";
-import { drill } from "#ops/lab/drill/drill.ts";
-import type { DrillOptions } from "#ops/lab/drill/drill.ts";
+import { openLab } from "#lab/lab.ts";
+import { drill } from "#lab/drill/drill.ts";
+import type { DrillOptions } from "#lab/drill/drill.ts";
 import { formatReport } from "./drill-report.ts";
 
 interface DrillFlags extends Pick<DrillOptions, "node" | "samples" | "watchMs" | "timeoutMs"> {

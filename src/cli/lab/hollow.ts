@@ -8,7 +8,7 @@ import { createClient } from "#kube/client/client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
-import { HollowAgents } from "#ops/lab/hollow/agents.ts";
+import { HollowAgents } from "#lab/hollow/agents.ts";
 
 export interface HollowFlags {
   nodes: number;

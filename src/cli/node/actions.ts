@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
-import { deleteVolumes, describeVolumeRemoval } from "#addons/local-storage/node/removal.ts";
+import { deleteVolumes, describeVolumeRemoval } from "#storage/local/node/removal.ts";
 import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { lastCopyPolicy } from "../shared/flags.ts";
@@ -112,7 +112,7 @@ export async function resetCommand(
         : `reset permanently removes this node with all its containers and data (${dataDir}): confirm with "--yes", or keep its local volumes with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
     );
   if (flags.keepVolumes !== true) {
-    const { guardOwnCopies } = await import("#addons/local-storage/replication/admin/own-copies.ts");
+    const { guardOwnCopies } = await import("#storage/local/replication/admin/own-copies.ts");
     await guardOwnCopies(dataDir, lastCopyPolicy(context, flags));
   }
   await removeNodeFromHost(context, flags);

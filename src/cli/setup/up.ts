@@ -52,7 +52,7 @@ async function verifyAddons({ context, dataDir, input }: SetupRequest): Promise<
   const { addons = {}, timeout = defaultTimeoutSeconds.ready } = input.all;
   const names = Object.keys(addons).filter((name) => addons[name]);
   if (names.length === 0 || readIdentity(dataDir)?.role !== "control-plane") return;
-  const { waitForAddons } = await import("#addons/readiness/wait.ts");
+  const { waitForAddons } = await import("../addons/readiness/wait.ts");
   await context.progress.step("waiting until the add-ons work", async (reportRaw) => {
     const report = (line: string): void => reportRaw(printable([line]));
     const found = await waitForAddons(dataDir, names, { timeoutMs: timeout * 1000, report });

@@ -5,11 +5,9 @@
 import type { AddonTeardown } from "#ops/reset/stop-pods.ts";
 
 export const addonTeardown: AddonTeardown = {
-  stopProxy: async (directory) => (await import("#addons/ingress/node/processes.ts")).stopProxy(directory),
-  thawVolumes: async (dataDir) =>
-    (await import("#addons/local-storage/node/removal.ts")).thawVolumes(dataDir),
+  stopProxy: async (directory) => (await import("#ingress/node/processes.ts")).stopProxy(directory),
+  thawVolumes: async (dataDir) => (await import("#storage/local/node/removal.ts")).thawVolumes(dataDir),
   stopSharedVolumes: async (dataDir) =>
-    (await import("#addons/local-storage/node/removal.ts")).stopSharedVolumes(dataDir),
-  closeVolumes: async (dataDir) =>
-    (await import("#addons/local-storage/node/removal.ts")).closeVolumes(dataDir),
+    (await import("#storage/local/node/removal.ts")).stopSharedVolumes(dataDir),
+  closeVolumes: async (dataDir) => (await import("#storage/local/node/removal.ts")).closeVolumes(dataDir),
 };

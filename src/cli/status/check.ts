@@ -1,5 +1,5 @@
 /** `trivet check`: tests the host and, if it has a node, the cluster. */
-import { addonProblems } from "#addons/readiness/wait.ts";
+import { addonProblems } from "../addons/readiness/wait.ts";
 import { runChecks } from "#ops/check/check.ts";
 import { needsAttention } from "#ops/check/result.ts";
 import type { CheckResult } from "#ops/check/result.ts";

@@ -16,7 +16,7 @@ import { restartsLine } from "#ops/service/restarts.ts";
 import { waitReady } from "#ops/status/readiness.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
 import type { ReleaseStatus } from "#ops/upgrade/release-status.ts";
-import { readVolumeProblems } from "#addons/local-storage/problems.ts";
+import { readVolumeProblems } from "#storage/local/problems.ts";
 import { json, printable, table } from "../shared/output.ts";
 
 type StatusFormat = "pretty" | "json" | "yaml" | "short";

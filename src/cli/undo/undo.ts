@@ -23,7 +23,7 @@ import type { HistorySource, PlanInputs } from "#ops/undo/plan-inputs.ts";
 import { gatherPlanInputs } from "#ops/undo/plan-inputs.ts";
 import type { VolumeTrash } from "#ops/undo/volume-trash.ts";
 import { withVolumeData } from "#ops/undo/volume-trash.ts";
-import { localVolumeTrash } from "#addons/local-storage/trash.ts";
+import { localVolumeTrash } from "#storage/local/trash.ts";
 import { readRunMarker, runMarkerPath, writeRunMarker } from "#ops/undo/unfinished-run.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { listDeletions } from "./deletions.ts";

@@ -36,7 +36,7 @@ export async function upgradeCommand(
     isForced: flags.force === true,
     step: (title, work) => progress.step(title, work),
     findClosedRoutes: async (client) =>
-      (await import("#addons/ingress/control/closed-routes.ts")).findClosedRoutes(client),
+      (await import("#ingress/control/closed-routes.ts")).findClosedRoutes(client),
   });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
     process.once(signal, () => void interrupt(context, upgrade));

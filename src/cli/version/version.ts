@@ -14,6 +14,6 @@ export async function versionCommand(context: CommandContext): Promise<void> {
   if (!dataDir) return;
   const { checkWhileStaged } = await import("#ops/upgrade/ingress-check.ts");
   await checkWhileStaged(dataDir, async (client) =>
-    (await import("#addons/ingress/control/closed-routes.ts")).findClosedRoutes(client),
+    (await import("#ingress/control/closed-routes.ts")).findClosedRoutes(client),
   );
 }

@@ -10,7 +10,7 @@ import type { TestContext } from "node:test";
 import { setDefaultCACertificates } from "node:tls";
 import { RemoteClient } from "#apiserver/webhook/remote.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
-import { AcmeSession } from "#addons/ingress/acme/session.ts";
+import { AcmeSession } from "#ingress/acme/session.ts";
 import { HttpClient } from "./client.ts";
 import { listen, startProxy } from "./loopback-servers.test-support.ts";
 import { responseTo } from "./request.ts";

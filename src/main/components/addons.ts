@@ -3,7 +3,7 @@
  * the `AddonHost`, which runs the enabled add-ons inside this process.
  */
 import { join } from "node:path";
-import { ingressAddon } from "#addons/ingress/addon.ts";
+import { ingressAddon } from "#ingress/addon.ts";
 import { dashboardAddon } from "#addons/manager/dashboard.ts";
 import {
   compatibilityAddon,
@@ -23,7 +23,7 @@ import { clusterTls } from "#cluster/pki/renewal.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import { replicatedStorageAddon } from "#addons/local-storage/replication/addon.ts";
+import { replicatedStorageAddon } from "#storage/local/replication/addon.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ControlPlaneContext } from "./context.ts";
 import { isAlwaysReserved, isInNodePortRange, isReservedPort } from "./own-ports.ts";

@@ -25,8 +25,8 @@ export async function startControllers(
   const { identity, replica, machines: reachability, lifecycle, logger } = node;
   const { pki } = node.currentPki;
   const { startManager } = await import("#control-plane/manager/manager.ts");
-  const { storageControllers } = await import("#addons/local-storage/plan/controllers.ts");
-  const { compatibilityClassController } = await import("#addons/compatibility/classes.ts");
+  const { storageControllers } = await import("#storage/local/plan/controllers.ts");
+  const { compatibilityClassController } = await import("#migration/compatibility/classes.ts");
   const metrics = { controllers: componentMetrics(), scheduler: componentMetrics() };
   for (const [name, each] of Object.entries(metrics))
     server.addRoute({
@@ -83,7 +83,7 @@ export async function startControllers(
 
 /** A failure omits only these metrics from the scrape. */
 async function volumeMetrics(transport: HttpHandler, logger: Logger): Promise<MetricFamily[]> {
-  const { replicationMetrics } = await import("#addons/local-storage/replication/metrics.ts");
+  const { replicationMetrics } = await import("#storage/local/replication/metrics.ts");
   try {
     return replicationMetrics(await listReplicatedVolumes(createComponentClient(transport)));
   } catch (error) {

@@ -10,9 +10,9 @@ import { tokenIssuer } from "#cluster/state/identity.ts";
 import { collectWhenNextIdle } from "#lib/host/idle-collection.ts";
 import type { ReplicaHandle } from "#datastore/replica/types.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
-import { startDashboard } from "#addons/dashboard/dashboard.ts";
-import { WorkerProcess } from "#addons/dashboard/server/worker-process.ts";
-import { readIssuers } from "#addons/dashboard/server/issuers.ts";
+import { startDashboard } from "#dashboard/dashboard.ts";
+import { WorkerProcess } from "#dashboard/server/worker-process.ts";
+import { readIssuers } from "#dashboard/server/issuers.ts";
 import type { ApiFiles } from "./api-flags.ts";
 
 interface DashboardNode {

@@ -34,10 +34,10 @@ import {
 } from "./metrics.ts";
 import { isReservedPort, ownPortsOf } from "./own-ports.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
-import { startIngressOnDemand } from "#addons/ingress/node/on-demand.ts";
+import { startIngressOnDemand } from "#ingress/node/on-demand.ts";
 import { startRegistryAccessOnDemand } from "#addons/registry/on-demand.ts";
-import { nodeStorage } from "#addons/local-storage/node/on-demand.ts";
-import { volumeStreams } from "#addons/volume-backup/on-demand.ts";
+import { nodeStorage } from "#storage/local/node/on-demand.ts";
+import { volumeStreams } from "#storage/backup/on-demand.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
 import { installStandardPlugins } from "#network/cni/standard-plugins.ts";

@@ -6,7 +6,7 @@ import type { Agent } from "#node/kubelet/agent.ts";
 import { splitHostPort } from "#lib/base/host-port.ts";
 import { readApiServers } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { ingressKey as ingressServiceKey } from "#addons/ingress/names.ts";
+import { ingressKey as ingressServiceKey } from "#ingress/names.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { portName } from "#kube/kinds/core/load-balancing.ts";
 import { defaultEtcdApiPort, defaultPorts } from "#cluster/state/defaults.ts";

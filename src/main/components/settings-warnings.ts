@@ -2,7 +2,7 @@
  * Finds settings that do not have the effect that their author expects. kubectl prints the warnings when the object is
  * written, and `trivet status` repeats them. Each parser is loaded only if its ConfigMap exists.
  */
-import { ingressMetadata } from "#addons/ingress/names.ts";
+import { ingressMetadata } from "#ingress/names.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "#apiserver/admission/admission.ts";
 import { objectKey } from "#apiserver/registry/registry.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
@@ -93,7 +93,7 @@ export class SettingsWarnings implements AdmissionPlugin {
         return readCustomConfig(data, this.#clusterDomain).problems;
       }
       case ingressMetadata.name:
-        return (await import("#addons/ingress/plan/settings.ts")).settingsProblems(data);
+        return (await import("#ingress/plan/settings.ts")).settingsProblems(data);
       case settingsName: {
         const zone = data[cronJobTimeZoneKey];
         // The lookup loads megabytes of locale data, so skip it for the value that the cluster has chosen itself.

@@ -14,7 +14,7 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { resolvesWithin, withTimeout } from "#lib/async/wait.ts";
 import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { watchApiAddresses } from "#network/load-balancer/api-addresses.ts";
-import { volumeProcess } from "#addons/volume-backup/on-demand.ts";
+import { volumeProcess } from "#storage/backup/on-demand.ts";
 import { startBackups } from "#ops/backup/on-demand.ts";
 import { finishRestore } from "#ops/undo/after-restore.ts";
 import { Recorder } from "#ops/undo/journal/recorder.ts";

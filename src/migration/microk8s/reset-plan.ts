@@ -6,7 +6,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import type { PersistentVolume } from "#kube/kinds/types/core-v1.d.ts";
 import { typeOf } from "#ops/undo/plan/identity.ts";
 import { isTrackedName } from "#ops/undo/plan/tracked.ts";
-import { driverName } from "#addons/local-storage/plan/calls.ts";
+import { driverName } from "#storage/local/plan/calls.ts";
 import type { ServedResource } from "#addons/manager/custom/dynamic-client.ts";
 
 export type ResourceFilter = (resource: ServedResource) => boolean;

@@ -3,7 +3,7 @@
  * object. A rejected object does not stop the others.
  */
 import assert from "node:assert/strict";
-import { ingressMetadata } from "#addons/ingress/names.ts";
+import { ingressMetadata } from "#ingress/names.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { ApiClient } from "#kube/client/types.ts";

@@ -1,5 +1,5 @@
 /** Decides what happens when Trivet already has an object with the name of a copy. */
-import { driverName } from "#addons/local-storage/plan/calls.ts";
+import { driverName } from "#storage/local/plan/calls.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import { compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
 import { deepEqual } from "#kube/kinds/equality.ts";

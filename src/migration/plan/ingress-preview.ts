@@ -1,9 +1,9 @@
 /** Runs the planner of Trivet's ingress controller on the copies, and reports the routes that it would not serve. */
 import { hash } from "node:crypto";
-import { className, controllerName, ignoreAnnotation } from "#addons/ingress/names.ts";
-import { plan } from "#addons/ingress/plan/plan.ts";
-import { keyOf } from "#addons/ingress/plan/view.ts";
-import type { Kind, View } from "#addons/ingress/plan/view.ts";
+import { className, controllerName, ignoreAnnotation } from "#ingress/names.ts";
+import { plan } from "#ingress/plan/plan.ts";
+import { keyOf } from "#ingress/plan/view.ts";
+import type { Kind, View } from "#ingress/plan/view.ts";
 import { nginxRulesKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";

@@ -1,5 +1,5 @@
 /** Moves the address of the distribution's ingress controller to Trivet's, and reports what depends on its Services. */
-import { addonName, ingressMetadata } from "#addons/ingress/names.ts";
+import { addonName, ingressMetadata } from "#ingress/names.ts";
 import { requestedIpsAnnotation } from "#kube/kinds/core/load-balancing.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";

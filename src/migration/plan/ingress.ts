@@ -1,5 +1,5 @@
 /** Enables Trivet's ingress controller in place of the distribution's, and reports the settings that it lacks. */
-import { addonName, className } from "#addons/ingress/names.ts";
+import { addonName, className } from "#ingress/names.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { defaultIngressClass } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";

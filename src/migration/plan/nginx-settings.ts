@@ -2,9 +2,9 @@
  * Translates the global ConfigMap of MicroK8s' ingress-nginx. Its access control becomes annotations on each Ingress,
  * which Trivet either enforces or answers with 503. Dropping it would expose the applications.
  */
-import { ingressMetadata } from "#addons/ingress/names.ts";
-import { nginxPrefix } from "#addons/ingress/plan/annotation-names.ts";
-import { nginxSettingKeys } from "#addons/ingress/plan/settings.ts";
+import { ingressMetadata } from "#ingress/names.ts";
+import { nginxPrefix } from "#ingress/plan/annotation-names.ts";
+import { nginxSettingKeys } from "#ingress/plan/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Draft } from "./draft.ts";
 import { dataOf } from "./inventory.ts";

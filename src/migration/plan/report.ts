@@ -1,5 +1,5 @@
 /** Formats a plan for the terminal. It prints names and settings, never the content of a Secret. */
-import { formatVolumeSize, volumeSize } from "#addons/local-storage/plan/placement.ts";
+import { formatVolumeSize, volumeSize } from "#storage/local/plan/placement.ts";
 import { unprintable } from "#kube/kinds/metadata.ts";
 import { formatCount } from "#ops/undo/plan/step.ts";
 import { releaseNamesOf } from "./helm.ts";

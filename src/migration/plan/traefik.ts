@@ -1,5 +1,5 @@
 /** Translates or reports what depends on the Traefik that the distribution bundles. */
-import { nginxPrefix } from "#addons/ingress/plan/annotation-names.ts";
+import { nginxPrefix } from "#ingress/plan/annotation-names.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import type { Ingress, IngressServiceBackend } from "#kube/kinds/types/networking-v1.d.ts";

@@ -2,10 +2,10 @@
  * Plans storage. A PVC keeps its spec and the name of its volume, because both are immutable and Helm applies them
  * again. The caller copies the data of each `VolumeTransfer`, and substitutes a local volume with the same name.
  */
-import { driverName } from "#addons/local-storage/plan/calls.ts";
-import { hostnameLabel } from "#addons/local-storage/plan/nodes.ts";
-import { provisionedByAnnotation, selectedNodeAnnotation } from "#addons/local-storage/plan/objects.ts";
-import { formatVolumeSize, volumeSize } from "#addons/local-storage/plan/placement.ts";
+import { driverName } from "#storage/local/plan/calls.ts";
+import { hostnameLabel } from "#storage/local/plan/nodes.ts";
+import { provisionedByAnnotation, selectedNodeAnnotation } from "#storage/local/plan/objects.ts";
+import { formatVolumeSize, volumeSize } from "#storage/local/plan/placement.ts";
 import { getOwn } from "#lib/base/json.ts";
 import { storageAddonName } from "#kube/contracts/settings.ts";
 import { selectsNode } from "#kube/kinds/core/node-selector.ts";

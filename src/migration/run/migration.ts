@@ -1,8 +1,8 @@
 /** What the phases of a migration share: the request, the state, and access to both clusters. */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import type { Placement } from "#addons/local-storage/plan/calls.ts";
-import { parsePlacement } from "#addons/local-storage/plan/placement.ts";
+import type { Placement } from "#storage/local/plan/calls.ts";
+import { parsePlacement } from "#storage/local/plan/placement.ts";
 import { namespaces } from "#control-plane/controllers/kubernetes.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import { withPidLock } from "#lib/host/pid-lock.ts";

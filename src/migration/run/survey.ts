@@ -1,5 +1,5 @@
 /** Plans a migration, and checks the plan against the nodes of both clusters. It only reads, and is all of a dry run. */
-import { formatVolumeSize, volumeSize } from "#addons/local-storage/plan/placement.ts";
+import { formatVolumeSize, volumeSize } from "#storage/local/plan/placement.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";

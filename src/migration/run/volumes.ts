@@ -1,13 +1,9 @@
 /** Creates, fills and discards the copies of the source's volumes, and records them in the migration's state. */
 import { randomUUID } from "node:crypto";
-import { driverName } from "#addons/local-storage/plan/calls.ts";
-import { volumeSourceOf } from "#addons/local-storage/plan/new-volume.ts";
-import {
-  nodeUidAnnotation,
-  provisionedByAnnotation,
-  reclaimFinalizer,
-} from "#addons/local-storage/plan/objects.ts";
-import { formatVolumeSize } from "#addons/local-storage/plan/placement.ts";
+import { driverName } from "#storage/local/plan/calls.ts";
+import { volumeSourceOf } from "#storage/local/plan/new-volume.ts";
+import { nodeUidAnnotation, provisionedByAnnotation, reclaimFinalizer } from "#storage/local/plan/objects.ts";
+import { formatVolumeSize } from "#storage/local/plan/placement.ts";
 import { nodes } from "#control-plane/controllers/kubernetes.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";

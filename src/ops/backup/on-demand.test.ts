@@ -5,7 +5,7 @@ import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts
 import { defaultPolicy } from "./policy.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
-import { volumeProcess } from "#addons/volume-backup/on-demand.ts";
+import { volumeProcess } from "#storage/backup/on-demand.ts";
 import { startBackups } from "./on-demand.ts";
 
 const path = "/trivet/v1/scheduled-backups";

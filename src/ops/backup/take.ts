@@ -25,7 +25,7 @@ export interface BackupSpec {
   unlessBetweenMs?: [number, number];
   /** If absent, no backups are removed. */
   keep?: Retention;
-  /** As in the policy. If it is set, the job runs in the process of `addons/volume-backup`. */
+  /** As in the policy. If it is set, the job runs in the process of `storage/backup`. */
   volumes?: boolean | undefined;
 }
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { HttpHandler } from "#lib/base/http.ts";
 import { readReport } from "#control-plane/manager/resilience-report.ts";
-import { readVolumeProblems } from "#addons/local-storage/problems.ts";
+import { readVolumeProblems } from "#storage/local/problems.ts";
 import { readProblems, createListCachingClients } from "./problems.ts";
 
 test("problems and risks together read each list once", async () => {

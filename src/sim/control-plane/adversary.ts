@@ -1,7 +1,7 @@
 /** Injects faults into the control plane simulation. The seed selects the kinds of faults and their rates. */
 
 import { StatusError } from "#lib/base/errors.ts";
-import type { HollowPod } from "#ops/lab/hollow/plan.ts";
+import type { HollowPod } from "#lab/hollow/plan.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import { noFaults } from "./faulty-transport.ts";
 import type { FaultyTransport, TransportRates } from "./faulty-transport.ts";

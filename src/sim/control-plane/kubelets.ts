@@ -16,8 +16,8 @@ import {
   nextStep,
   nodeObject,
   runningStatus,
-} from "#ops/lab/hollow/plan.ts";
-import type { HollowPod } from "#ops/lab/hollow/plan.ts";
+} from "#lab/hollow/plan.ts";
+import type { HollowPod } from "#lab/hollow/plan.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import { Violation } from "../violation.ts";
 import type { SimulatedClock } from "./simulated-clock.ts";

@@ -15,12 +15,12 @@ import {
   statefulSets,
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
-import { takeInventory } from "#addons/local-storage/inventory.ts";
-import { adoptOrphan, removeOrphan } from "#addons/local-storage/orphans.ts";
-import { formatHandle } from "#addons/local-storage/plan/calls.ts";
-import { handleOf, isDeleted } from "#addons/local-storage/plan/objects.ts";
-import { snapshotContents, snapshots } from "#addons/local-storage/plan/snapshot-api.ts";
-import { snapshotHandleOf } from "#addons/local-storage/plan/snapshot-contents.ts";
+import { takeInventory } from "#storage/local/inventory.ts";
+import { adoptOrphan, removeOrphan } from "#storage/local/orphans.ts";
+import { formatHandle } from "#storage/local/plan/calls.ts";
+import { handleOf, isDeleted } from "#storage/local/plan/objects.ts";
+import { snapshotContents, snapshots } from "#storage/local/plan/snapshot-api.ts";
+import { snapshotHandleOf } from "#storage/local/plan/snapshot-contents.ts";
 import { SeededRandom } from "../seeded-random.ts";
 import type { VolumeCluster } from "./cluster.test-support.ts";
 import { claim, deployment, namespace, snapshot, statefulSet } from "./manifests.test-support.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
-import { readVolumeProblems } from "#addons/local-storage/problems.ts";
+import { readVolumeProblems } from "#storage/local/problems.ts";
 import {
   configMaps,
   deployments,
@@ -13,8 +13,8 @@ import {
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { adoptOrphan, removeOrphan } from "#addons/local-storage/orphans.ts";
-import { snapshotContents, snapshots } from "#addons/local-storage/plan/snapshot-api.ts";
+import { adoptOrphan, removeOrphan } from "#storage/local/orphans.ts";
+import { snapshotContents, snapshots } from "#storage/local/plan/snapshot-api.ts";
 import { VolumeCluster } from "./cluster.test-support.ts";
 import { claim, deployment, namespace, snapshot, statefulSet } from "./manifests.test-support.ts";
 

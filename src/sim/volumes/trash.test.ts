@@ -12,12 +12,12 @@ import {
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { takeInventory } from "#addons/local-storage/inventory.ts";
-import { adoptOrphan } from "#addons/local-storage/orphans.ts";
+import { takeInventory } from "#storage/local/inventory.ts";
+import { adoptOrphan } from "#storage/local/orphans.ts";
 
-import { reclaimFinalizer } from "#addons/local-storage/plan/objects.ts";
-import { readVolumeProblems } from "#addons/local-storage/problems.ts";
-import { findTrashed, purgeVolume } from "#addons/local-storage/trash.ts";
+import { reclaimFinalizer } from "#storage/local/plan/objects.ts";
+import { readVolumeProblems } from "#storage/local/problems.ts";
+import { findTrashed, purgeVolume } from "#storage/local/trash.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { VolumeCluster } from "./cluster.test-support.ts";
 import { claim, deployment, namespace, statefulSet } from "./manifests.test-support.ts";

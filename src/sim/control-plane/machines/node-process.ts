@@ -10,7 +10,7 @@ import { Registration } from "#node/kubelet/node/registration.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import { nodeObject } from "#ops/lab/hollow/plan.ts";
+import { nodeObject } from "#lab/hollow/plan.ts";
 import { leaseTimes } from "#node/kubelet/lease-times.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
 import type { NodeStatus } from "#kube/kinds/types/core-v1.d.ts";

@@ -8,7 +8,7 @@ import type { Pod } from "#node/kubelet/types.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
-import { randomDurationMs, hostIp, runningStatus } from "#ops/lab/hollow/plan.ts";
+import { randomDurationMs, hostIp, runningStatus } from "#lab/hollow/plan.ts";
 import type { SeededRandom } from "../../seeded-random.ts";
 import { hasCondition, isActive } from "../object-fields.ts";
 import type { Machine } from "./machine.ts";

@@ -5,7 +5,7 @@
 
 import { crc32 } from "node:zlib";
 import type { PortProbeResult } from "#control-plane/controllers/controller.ts";
-import { hostIp } from "#ops/lab/hollow/plan.ts";
+import { hostIp } from "#lab/hollow/plan.ts";
 import type { Machine } from "./machine.ts";
 import type { SiteContext } from "./site-context.ts";
 

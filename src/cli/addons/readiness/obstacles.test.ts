@@ -1,0 +1,62 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { portsAnnotation } from "#ingress/names.ts";
+import type { Client } from "#kube/client/types.ts";
+import { fencingCondition, fencingTaint } from "#kube/kinds/coordination/fencing.ts";
+import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
+import { createObstacleFinder } from "./obstacles.ts";
+
+function node(name: string, fencing?: { status: string; reason?: string; message?: string }): Node {
+  const conditions = [
+    { type: "Ready", status: "True" },
+    ...(fencing ? [{ type: fencingCondition, ...fencing }] : []),
+  ];
+  return {
+    metadata: { name, annotations: { [portsAnnotation]: '{"80":""}' } },
+    status: { conditions, nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } },
+  } as unknown as Node;
+}
+
+function pod(name: string, hostPort: number): Pod {
+  const containers = [{ name, ports: [{ containerPort: 80, hostPort }] }];
+  return { metadata: { name, namespace: "default" }, spec: { nodeName: "n1", containers } } as Pod;
+}
+
+/** Returns a function that polls once, and the names of all pods that the API has sent. */
+function watchAddon(name: string, cluster: { nodes: Node[]; pods: Pod[] }) {
+  const sentPods: string[] = [];
+  const list: Client["list"] = async ({ plural }, { fieldSelector = "" } = {}) => {
+    if (plural === "nodes") return { items: cluster.nodes } as never;
+    const wanted = /metadata\.name=([^,]+)/.exec(fieldSelector)?.[1];
+    const items = cluster.pods.filter(({ metadata }) => wanted === undefined || metadata.name === wanted);
+    sentPods.push(...items.map(({ metadata }) => metadata.name!));
+    return { items } as never;
+  };
+  const find = createObstacleFinder({ list } as Client, [name]);
+  const addons = [{ name, description: "", enabled: true, running: true, trouble: "" }];
+  return { sentPods, poll: async () => (await find(addons)).map(({ kind, cause }) => `${kind}: ${cause}`) };
+}
+
+test("all pods are listed once, and a pod on an ingress port is followed until it is gone", async () => {
+  const cluster = { nodes: [node("n1")], pods: [pod("other", 8080), pod("web", 443)] };
+  const { poll, sentPods } = watchAddon("ingress", cluster);
+  const expected = ["fault: node n1: pod default/web receives the traffic of port 443; remove its hostPort"];
+  assert.deepEqual([await poll(), await poll()], [expected, expected]);
+  cluster.pods.pop();
+  assert.deepEqual(await poll(), []);
+  assert.deepEqual(sentPods, ["other", "web", "web"]);
+});
+
+test("fencing works only on the nodes that status counts as ready for it", async () => {
+  const nodes = [
+    node("n1", { status: "True" }),
+    node("n2"),
+    node("n3", { status: "False", reason: "NoWatchdog", message: "no watchdog" }),
+    { ...node("n4", { status: "True" }), spec: { taints: [fencingTaint] } },
+  ];
+  assert.deepEqual(await watchAddon("fencing", { nodes, pods: [] }).poll(), [
+    "starting: waiting for the watchdog of n2",
+    "fault: node n3 cannot be fenced: no watchdog",
+    "fault: node n4 cannot be fenced: fenced, and out of service until it is back",
+  ]);
+});

@@ -1,0 +1,49 @@
+/**
+ * Declares the `ingress` add-on, the built-in Ingress and Gateway API controller, which runs an nginx proxy on every
+ * node. Its implementation is loaded only when the add-on is enabled. See README.md.
+ */
+import type { Addon } from "#addons/manager/addon.ts";
+import { StatusError } from "#lib/base/errors.ts";
+import type { ControllerOptions } from "./control/controller.ts";
+import { addonName, className, controllerName, httpPort, httpsPort } from "./names.ts";
+import { ingressService } from "./plan/service-object.ts";
+
+export interface IngressAddonOptions extends Pick<
+  ControllerOptions,
+  "onLeadership" | "isReserved" | "clusterDomain"
+> {
+  /** The directory of this node's proxy. Undefined if the node runs no pods. */
+  dir: string | undefined;
+}
+
+export function ingressAddon({ dir, ...options }: IngressAddonOptions): Addon {
+  return {
+    name: addonName,
+    description: "Serves Ingresses and the Gateway API on ports 80 and 443 of every node",
+    requires: [],
+    objects: [
+      {
+        apiVersion: "networking.k8s.io/v1",
+        kind: "IngressClass",
+        metadata: { name: className },
+        spec: { controller: controllerName },
+      },
+      ingressService([httpPort, httpsPort]),
+    ],
+    nextSteps: () => [
+      `kubectl create ingress web --class ${className} --rule 'web.example.org/*=web:80'`,
+      "kubectl get ingress     # shows the addresses that the hostname must resolve to",
+      `for a Gateway, set gatewayClassName: ${className}`,
+    ],
+    whenDisabled: "Ingresses, Gateways, routes and the Gateway API CRDs are kept",
+    async prepare() {
+      if (dir === undefined) return;
+      const { ensureNginx } = await import("./node/installation.ts");
+      await ensureNginx(dir).catch((cause: Error) => {
+        throw new StatusError("Forbidden", cause.message, { cause });
+      });
+    },
+    start: async (context) =>
+      (await import("./control/controller.ts")).startController({ ...context, ...options }),
+  };
+}

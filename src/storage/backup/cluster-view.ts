@@ -1,0 +1,75 @@
+/** Reads the state of the cluster that backups and restores are planned from. */
+import { StatusError } from "#lib/base/errors.ts";
+import { waitUntil } from "#lib/async/wait.ts";
+import type { Client } from "#kube/client/types.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
+import { keyOf } from "#control-plane/controllers/controller.ts";
+import {
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+  storageClasses,
+} from "#control-plane/controllers/kubernetes.ts";
+import type { Resource, StorageClass } from "#control-plane/controllers/kubernetes.ts";
+import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
+import { callNode, takeInventory } from "#storage/local/inventory.ts";
+import { driverName } from "#storage/local/plan/calls.ts";
+import { handleOf } from "#storage/local/plan/objects.ts";
+import { parsePlacement } from "#storage/local/plan/placement.ts";
+import type { RestoreView } from "./plan/restore-plan.ts";
+import { localParametersOf } from "./plan/restored-objects.ts";
+import type { ClusterObjects } from "./plan/selection.ts";
+
+export async function readClusterObjects(client: Client): Promise<ClusterObjects> {
+  return {
+    claims: await list(client, persistentVolumeClaims),
+    volumes: await list(client, persistentVolumes),
+    nodes: await list(client, nodes),
+    pods: await list(client, pods),
+  };
+}
+
+export async function readRestoreView(client: Client): Promise<RestoreView> {
+  const objects = await readClusterObjects(client);
+  const classes = (await list(client, storageClasses)).filter(
+    ({ provisioner }) => provisioner === driverName,
+  );
+  const { entries } = await takeInventory(client);
+  const dataStates = objects.volumes.flatMap((volume) => {
+    const { node, id } = handleOf(volume) ?? {};
+    const entry = entries.find(
+      ({ reference }) => reference && reference.node === node && reference.id === id,
+    );
+    return entry === undefined ? [] : [[keyOf(volume), entry.state] as const];
+  });
+  const capacities = await Promise.all(
+    objects.nodes
+      .filter(isNodeReady)
+      .flatMap((node) => classes.map((each) => queryCapacity(client, keyOf(node), each))),
+  );
+  return { ...objects, classes, dataStates: new Map(dataStates), capacities: capacities.flat() };
+}
+
+/** Returns no entry if the node cannot create volumes of the class, or does not respond. */
+async function queryCapacity(
+  client: Client,
+  node: string,
+  storageClass: StorageClass,
+): Promise<RestoreView["capacities"]> {
+  const placement = parsePlacement(localParametersOf(storageClass));
+  if (typeof placement === "string") return [];
+  try {
+    const freeBytes = await waitUntil(() => callNode(client, node, "room", { placement }), {
+      timeoutMs: 60_000,
+    });
+    return freeBytes === undefined ? [] : [{ node, className: keyOf(storageClass), freeBytes }];
+  } catch (error) {
+    if (error instanceof StatusError) return [];
+    throw error;
+  }
+}
+
+async function list<T extends KubeObject>(client: Client, resource: Resource<T>): Promise<T[]> {
+  return (await client.list<T>(resource)).items;
+}

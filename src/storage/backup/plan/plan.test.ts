@@ -1,0 +1,162 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { keyOf } from "#control-plane/controllers/controller.ts";
+import type { Node, PersistentVolume, PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
+import { driverName } from "#storage/local/plan/calls.ts";
+import type { VolumeInfo } from "#storage/local/plan/calls.ts";
+import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
+import type { Manifest } from "./manifest.ts";
+import { planRestore } from "./restore-plan.ts";
+import type { RestorePlan, RestoreView } from "./restore-plan.ts";
+import { parseRestoreRequest } from "./restore-request.ts";
+import type { RestoreFlags } from "./restore-request.ts";
+import { localParametersOf, restoredVolume } from "./restored-objects.ts";
+import { selectVolumes } from "./selection.ts";
+
+const node = (name: string, status = "True", spec = {}): Node => ({
+  metadata: { name },
+  spec,
+  status: { conditions: [{ type: "Ready", status }] },
+});
+const claim = (name: string): PersistentVolumeClaim => ({
+  metadata: { namespace: "shop", name, uid: name },
+  spec: { volumeName: `pv-${name}`, storageClassName: "local" },
+  status: { phase: "Bound" },
+});
+const volume = (name: string, on: string, driver = driverName): PersistentVolume => ({
+  metadata: { name: `pv-${name}` },
+  spec: {
+    claimRef: { uid: name },
+    capacity: { storage: "100" },
+    csi: { driver, volumeHandle: `${on}/${name}` },
+  },
+  status: { phase: "Bound" },
+});
+
+const original = {
+  claims: ["a", "b", "c"].map(claim),
+  volumes: [volume("a", "old1"), volume("b", "old1"), volume("c", "old2")],
+  nodes: [node("old1"), node("old2")],
+  pods: [],
+};
+const data = { snapshot: "01234567", file: "", dataBytes: 10, addedBytes: 10, isPointInTime: true };
+const manifest: Manifest = {
+  volumes: selectVolumes(original).sources.map((each) => ({ ...each.description, ...data })),
+  omitted: [],
+};
+const local = { metadata: { name: "local" }, provisioner: driverName };
+
+/** Plans for an empty cluster, unless `view` adds objects. */
+function plan(flags: RestoreFlags, view: Partial<RestoreView> = {}): RestorePlan {
+  const nodes = [node("cordoned", "True", { unschedulable: true }), node("new1"), node("new2")];
+  const capacities = nodes.map((each) => ({ node: keyOf(each), className: "local", freeBytes: 1000 }));
+  const empty = { claims: [], volumes: [], pods: [], dataStates: new Map() };
+  return planRestore(
+    manifest,
+    { ...empty, nodes, capacities, classes: [local], ...view },
+    parseRestoreRequest(flags),
+  );
+}
+const placements = ({ steps }: RestorePlan): string =>
+  steps.map((each) => `${each.target}@${keyOf(each.node)}`).join(" ");
+
+test("a backup reads a volume on its primary, and distinguishes failures from unsupported volumes", () => {
+  const moved = volume("a", "old2");
+  moved.metadata.annotations = { [primaryAnnotation]: "old1" };
+  const volumes = [moved, volume("b", "old1", "nfs.csi.k8s.io"), volume("c", "old2")];
+  const { sources, omitted } = selectVolumes({
+    ...original,
+    volumes,
+    nodes: [node("old1"), node("old2", "Unknown")],
+  });
+  assert.deepEqual(
+    sources.map((each) => keyOf(each.node)),
+    ["old1"],
+  );
+  assert.deepEqual(omitted, [
+    { name: "shop/b", reason: "Trivet does not manage this volume (nfs.csi.k8s.io)", isFailure: false },
+    { name: "shop/c", reason: 'node "old2" is not ready', isFailure: true },
+  ]);
+});
+
+test("a backup reads the PVC's own volume, even if another one refers to the PVC", () => {
+  const surplus = volume("surplus", "old2");
+  surplus.spec.claimRef = { uid: "a" };
+  assert.equal(selectVolumes({ ...original, volumes: [...original.volumes, surplus] }).sources[0]?.id, "a");
+});
+
+test("the volumes of a lost node stay together, also when a restore is continued", () => {
+  assert.equal(placements(plan({ all: true })), "shop/a@new1 shop/b@new1 shop/c@new2");
+  assert.equal(
+    placements(plan({ all: true, node: "old1=new2,cordoned" })),
+    "shop/a@new2 shop/b@new2 shop/c@cordoned",
+  );
+  assert.equal(
+    placements(plan({ namespace: "shop" }, { claims: [claim("a")], volumes: [volume("a", "new2")] })),
+    "shop/b@new2 shop/c@new1",
+  );
+});
+
+test("a PVC is restored unasked only if its data is known to be missing", () => {
+  const restoredStates = (replace: boolean) =>
+    ["ok", "missing", "moved", "unreadable", "unknown"].filter((state) => {
+      const view = {
+        claims: original.claims,
+        volumes: original.volumes,
+        dataStates: new Map([["pv-a", state]]),
+      };
+      return plan({ pvc: "shop/a", replace }, view).steps.length > 0;
+    });
+  assert.deepEqual(restoredStates(false), ["missing"]);
+  assert.deepEqual(restoredStates(true), ["ok", "missing", "moved", "unreadable"]);
+  assert.equal(placements(plan({ pvc: "shop/a" }, { claims: original.claims })), "shop/a@new1");
+});
+
+test("a replicated volume is restored as a local image with a new id and a primary", () => {
+  const replicated = { ...local, parameters: { replicas: "2" } };
+  const [step] = plan({ pvc: "shop/a" }, { classes: [replicated] }).steps;
+  const { metadata, spec } = restoredVolume(step!, claim("a"), "fresh", {
+    sizeBytes: 100,
+  } as VolumeInfo) as PersistentVolume;
+  assert.deepEqual(localParametersOf(replicated, step!.shouldReplicate), { enforcement: "image" });
+  assert.deepEqual(
+    [metadata.name, spec.csi?.volumeHandle, metadata.annotations?.[primaryAnnotation]],
+    ["pv-a", "new1/fresh", "new1"],
+  );
+});
+
+test("a converted volume stays replicated, unless a class is requested", () => {
+  const converted = volume("a", "new1");
+  converted.metadata.annotations = { [primaryAnnotation]: "new1" };
+  const view = { claims: [claim("a")], volumes: [converted] };
+  const flags = { pvc: "shop/a", replace: true };
+  const classes = [local, { ...local, metadata: { name: "replicated" }, parameters: { replicas: "2" } }];
+  assert.match(plan(flags, view).problems.join(), /trivet enable replicated-storage/);
+  assert.equal(plan(flags, { ...view, classes }).steps[0]?.shouldReplicate, true);
+  const [step] = plan({ ...flags, storageClass: "local" }, view).steps;
+  assert.equal(step?.shouldReplicate, false);
+  const { metadata } = restoredVolume(step, claim("a"), "fresh", { sizeBytes: 100 } as VolumeInfo);
+  assert.equal(metadata.annotations?.[primaryAnnotation], undefined);
+});
+
+test("mistaken flags restore nothing", () => {
+  for (const flags of [
+    {},
+    { all: true, pvc: "a/b" },
+    { pvc: "a" },
+    { all: true, as: "a/b" },
+    { all: true, node: "a=" },
+    { pvc: "a/b", size: "big" },
+  ])
+    assert.throws(() => parseRestoreRequest(flags), RangeError);
+  for (const [flags, problem] of [
+    [{ namespace: "sho" }, /no volumes in namespace sho/],
+    [{ pvc: "shop/z" }, /no PVC shop\/z/],
+    [{ all: true, node: "typo" }, /"typo" is not a ready node/],
+    [{ all: true, node: "typo=new1" }, /no volume from node "typo"/],
+    [{ all: true, storageClass: "typo" }, /no StorageClass "typo"/],
+  ] as const) {
+    assert.deepEqual(plan(flags).steps, []);
+    assert.match(plan(flags).problems[0] ?? "", problem);
+  }
+});
