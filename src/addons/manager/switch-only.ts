@@ -2,7 +2,7 @@
  * Defines the add-ons that are only feature flags, and start nothing themselves. The leader's controllers check whether
  * they are enabled, and each kubelet checks `image-collection` and `eviction` before it acts.
  */
-import { balancerAddonName } from "#kube/kinds/core/load-balancing.ts";
+import { balancerAddonName } from "#kube/contracts/load-balancing.ts";
 import { compatibilityAddonName, compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { evictionAddonName, imageCollectionAddonName, storageAddonName } from "#kube/contracts/settings.ts";
 import type { Addon } from "./addon.ts";

@@ -2,7 +2,7 @@
  * Parses the values that follow a built-in add-on's name, such as the address range in `trivet enable loadbalancer
  * 192.0.2.200-192.0.2.220`. Each add-on's handler is loaded on demand.
  */
-import { balancerAddonName } from "#kube/kinds/core/load-balancing.ts";
+import { balancerAddonName } from "#kube/contracts/load-balancing.ts";
 
 interface AddonSetting {
   /** Applies the values. If they are invalid, rejects without changing anything. */

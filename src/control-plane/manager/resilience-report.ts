@@ -22,7 +22,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { schedulerReads, snapshotOf } from "./scheduler-cache.ts";
 import { findRisks } from "#control-plane/resilience/risks.ts";
-import { unfencedNodes } from "#kube/kinds/coordination/fencing.ts";
+import { unfencedNodes } from "#kube/contracts/fencing.ts";
 import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";

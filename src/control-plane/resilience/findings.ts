@@ -7,7 +7,7 @@ import { csiDrivers, nodes } from "#control-plane/controllers/kubernetes.ts";
 import type { Node, Pod, PodSpec, Toleration } from "#control-plane/controllers/kubernetes.ts";
 import { controllerOf } from "#control-plane/controllers/owner.ts";
 import { isPodActive } from "#control-plane/controllers/pod.ts";
-import { fencingTaint } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTaint } from "#kube/contracts/fencing.ts";
 import { matchesRequiredNodeAffinity, tolerates } from "#kube/kinds/core/node-selector.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import { importedImages, isImageMissing } from "./images.ts";

@@ -4,7 +4,7 @@
  * Gateway gets a Service in its namespace, and the proxies listen on that Service's NodePorts. The API server therefore
  * prevents port conflicts, and any load balancer can assign the address.
  */
-import * as balancing from "#kube/kinds/core/load-balancing.ts";
+import * as balancing from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import {
   addonsName,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { InvalidDataError } from "#lib/base/validate.ts";
-import { balancerAddonName, balancerCondition, poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { balancerAddonName, balancerCondition, poolKey } from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { addonsName, enabledValue, settingsName } from "#kube/contracts/settings.ts";
 import { renderNginxConfig } from "../config/nginx.ts";

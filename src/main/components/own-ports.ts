@@ -8,7 +8,7 @@ import { readApiServers } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { ingressKey as ingressServiceKey } from "#ingress/names.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
-import { portName } from "#kube/kinds/core/load-balancing.ts";
+import { portName } from "#kube/contracts/load-balancing.ts";
 import { defaultEtcdApiPort, defaultPorts } from "#cluster/state/defaults.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
 import type { OwnPorts } from "#network/proxy/host-usage.ts";

@@ -2,7 +2,7 @@
 import { readSettings } from "#kube/client/cluster-settings.ts";
 import type { ResourceName } from "#kube/client/types.ts";
 import { dnsSettingsName } from "#kube/contracts/settings.ts";
-import { poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { poolKey } from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";

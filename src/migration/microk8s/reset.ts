@@ -3,7 +3,7 @@ import type { OperationContext } from "#lib/async/progress.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import { poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { poolKey } from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons, toggleAddons } from "#ops/admin-client/addons.ts";
 import { withCluster } from "#ops/admin-client/node-access.ts";

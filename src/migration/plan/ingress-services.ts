@@ -1,6 +1,6 @@
 /** Moves the address of the distribution's ingress controller to Trivet's, and reports what depends on its Services. */
 import { addonName, ingressMetadata } from "#ingress/names.ts";
-import { requestedIpsAnnotation } from "#kube/kinds/core/load-balancing.ts";
+import { requestedIpsAnnotation } from "#kube/contracts/load-balancing.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";

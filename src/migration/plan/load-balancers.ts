@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { errorMessage } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
 import { readYaml } from "#kube/config-file/yaml-text.ts";
-import { requestedIpsAnnotation } from "#kube/kinds/core/load-balancing.ts";
+import { requestedIpsAnnotation } from "#kube/contracts/load-balancing.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
 import { parseRanges, rangeContains } from "#kube/kinds/ip-ranges.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";

@@ -9,7 +9,7 @@ import { readIdentity } from "#cluster/state/identity.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
 import { retry } from "#lib/async/wait.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
-import { poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { poolKey } from "#kube/contracts/load-balancing.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { returnMachine, thisMachine } from "#migration/hosts/handover.ts";
 import { hostOf } from "#migration/hosts/host.ts";

@@ -5,7 +5,7 @@ import { removeDurably } from "#lib/host/files.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { readSettings } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
-import { poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { poolKey } from "#kube/contracts/load-balancing.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { readCluster } from "#migration/objects/read-cluster.ts";
 import { requireNoConflicts, writeStage } from "#migration/objects/writer.ts";

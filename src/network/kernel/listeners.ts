@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
-import { portName } from "#kube/kinds/core/load-balancing.ts";
+import { portName } from "#kube/contracts/load-balancing.ts";
 import { addressText } from "./addresses.ts";
 
 /** TCP_LISTEN for TCP, and TCP_CLOSE, which is the state of an unconnected UDP socket. */

@@ -3,7 +3,7 @@
  * outside the cluster, or by this host for another purpose.
  */
 import type { Clock } from "#lib/base/ports.ts";
-import type { BalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import type { BalancerNode } from "#kube/contracts/load-balancing.ts";
 import { isFloating, readAddresses, readLinks } from "./link/devices.ts";
 import { Neighbours } from "./link/neighbours.ts";
 import type { AddressOwner } from "./link/packets.ts";

@@ -13,7 +13,7 @@ import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Client } from "#kube/client/types.ts";
 import { readApiServers, writeApiServers } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { apiAddressIn } from "#kube/kinds/core/load-balancing.ts";
+import { apiAddressIn } from "#kube/contracts/load-balancing.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 

@@ -4,8 +4,8 @@
  */
 import { hash } from "node:crypto";
 
-import { canHoldAddress } from "#kube/kinds/core/load-balancing.ts";
-import type { BalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import { canHoldAddress } from "#kube/contracts/load-balancing.ts";
+import type { BalancerNode } from "#kube/contracts/load-balancing.ts";
 import { subnetContains } from "#kube/kinds/ip-ranges.ts";
 import type { Link } from "./link/devices.ts";
 

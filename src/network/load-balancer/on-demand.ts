@@ -6,7 +6,7 @@ import type { Logger } from "#lib/base/ports.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { balancerReasonOf } from "#kube/kinds/core/load-balancing.ts";
+import { balancerReasonOf } from "#kube/contracts/load-balancing.ts";
 import type { Service } from "#network/state/objects.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import type { Component } from "#lib/async/lifecycle.ts";

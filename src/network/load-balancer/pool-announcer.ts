@@ -5,7 +5,7 @@
 import type { HostReachability } from "#kube/contracts/host-reachability.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
-import type { BalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import type { BalancerNode } from "#kube/contracts/load-balancing.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
 import type { Service } from "#network/state/objects.ts";
 import { removeTable, RulesetApplier } from "#network/nftables/ruleset-applier.ts";

@@ -2,7 +2,7 @@
  * Derives the addresses and ports that nodes must serve for LoadBalancer Services. The built-in load balancer exposes a
  * Service either at an IP from an address pool or at the nodes' own addresses; `balancerReasonOf` returns which. Pure.
  */
-import { balancerReasonOf, portName } from "#kube/kinds/core/load-balancing.ts";
+import { balancerReasonOf, portName } from "#kube/contracts/load-balancing.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import type { Service } from "#network/state/objects.ts";
 

@@ -13,7 +13,7 @@ import type { IndexedInformer } from "#kube/client/informer.ts";
 import { objectKey } from "#kube/client/object-store.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client } from "#kube/client/types.ts";
-import * as balancing from "#kube/kinds/core/load-balancing.ts";
+import * as balancing from "#kube/contracts/load-balancing.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
 import { HostListeners } from "#network/kernel/listeners.ts";
 import { resources } from "#network/state/objects.ts";

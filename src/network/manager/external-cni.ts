@@ -4,7 +4,7 @@
  * writes the Service rules unless an external proxy does.
  */
 import { Reconciler } from "#lib/async/reconciler.ts";
-import { toBalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import { toBalancerNode } from "#kube/contracts/load-balancing.ts";
 import { familyOf, singleHostCidr, filterByFamily } from "#kube/kinds/ip-families.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import { hostRunner as run, linkSchema, list } from "#network/kernel/tools.ts";

@@ -6,7 +6,7 @@ import { networkInterfaces } from "node:os";
 
 import type { Clock } from "#lib/base/ports.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
-import { portName } from "#kube/kinds/core/load-balancing.ts";
+import { portName } from "#kube/contracts/load-balancing.ts";
 import { peerAddresses } from "#network/overlay/compile-overlay.ts";
 import type { HostUsage, ProtocolPort } from "./external-addresses.ts";
 import { HostListeners } from "#network/kernel/listeners.ts";

@@ -3,7 +3,7 @@
  * compile-rules.ts turns these into rules. Pure.
  */
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
-import { grantedPorts, portName, sourceRangesOf } from "#kube/kinds/core/load-balancing.ts";
+import { grantedPorts, portName, sourceRangesOf } from "#kube/contracts/load-balancing.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
 import { costs } from "#network/nftables/budget.ts";
 import { protocolOf } from "#network/state/objects.ts";

@@ -4,7 +4,7 @@ import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import type { Client } from "#kube/client/types.ts";
-import { fencingAnnotation } from "#kube/kinds/coordination/fencing.ts";
+import { fencingAnnotation } from "#kube/contracts/fencing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { FencingGuard } from "#node/kubelet/fencing/guard.ts";
 import { FencingRenewer } from "#node/kubelet/fencing/renewer.ts";

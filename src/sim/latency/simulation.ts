@@ -6,7 +6,7 @@
 
 import { defaultConfig } from "#datastore/replica/replica-config.ts";
 import { defaultTargets } from "#datastore/replica/replica-node.ts";
-import { fencingTimes } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTimes } from "#kube/contracts/fencing.ts";
 import type { ReplicaMachine } from "../replica-machine.ts";
 import { ReplicaSimulation } from "../replica-simulation.ts";
 import type { ReplicaWorld } from "../replica-world.ts";

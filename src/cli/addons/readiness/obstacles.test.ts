@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { portsAnnotation } from "#ingress/names.ts";
 import type { Client } from "#kube/client/types.ts";
-import { fencingCondition, fencingTaint } from "#kube/kinds/coordination/fencing.ts";
+import { fencingCondition, fencingTaint } from "#kube/contracts/fencing.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import { createObstacleFinder } from "./obstacles.ts";
 

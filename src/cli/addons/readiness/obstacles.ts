@@ -6,7 +6,7 @@ import type { Client } from "#kube/client/types.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { registryHost, registryPort } from "#kube/contracts/registry.ts";
 import { abbreviateNames } from "#kube/contracts/resilience-report.ts";
-import { fencingNotReported, unfencedNodes } from "#kube/kinds/coordination/fencing.ts";
+import { fencingNotReported, unfencedNodes } from "#kube/contracts/fencing.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";

@@ -6,8 +6,8 @@ import {
   fencingTimes,
   readFencingPromise,
   withFencingPromise,
-} from "#kube/kinds/coordination/fencing.ts";
-import type { FencingPromise } from "#kube/kinds/coordination/fencing.ts";
+} from "#kube/contracts/fencing.ts";
+import type { FencingPromise } from "#kube/contracts/fencing.ts";
 import { leases, nodes, pods } from "../kubernetes.ts";
 import type { Taint } from "../kubernetes.ts";
 import { podGarbageCollector } from "../nodes/pod-gc.ts";

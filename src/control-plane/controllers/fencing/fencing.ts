@@ -12,8 +12,8 @@ import {
   mayBeUnique,
   readFencingPromise,
   withFencingPromise,
-} from "#kube/kinds/coordination/fencing.ts";
-import type { FencingPromise } from "#kube/kinds/coordination/fencing.ts";
+} from "#kube/contracts/fencing.ts";
+import type { FencingPromise } from "#kube/contracts/fencing.ts";
 import { on, record, requeueAfter, self, update, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { forEachIndependently } from "../independently.ts";

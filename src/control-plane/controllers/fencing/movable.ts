@@ -2,7 +2,7 @@
  * Decides which pods fencing covers: those that must never run twice and that could run on another node. Terminating
  * any other pod would gain nothing.
  */
-import { fencingTaint } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTaint } from "#kube/contracts/fencing.ts";
 import { matchesRequiredNodeAffinity, selectsNode, tolerates } from "#kube/kinds/core/node-selector.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { View } from "../controller.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fencingTaint, requestedSparedPods } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTaint, requestedSparedPods } from "#kube/contracts/fencing.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { nodes, persistentVolumeClaims, persistentVolumes, statefulSets } from "../kubernetes.ts";
 import type { World } from "../transcript.test-support.ts";

@@ -5,7 +5,7 @@
  * read neither the add-on state nor workloads. Safety depends only on the promise that the kubelet then writes to its
  * Lease, not on this annotation.
  */
-import { fencingAnnotation, mayBeUnique } from "#kube/kinds/coordination/fencing.ts";
+import { fencingAnnotation, mayBeUnique } from "#kube/contracts/fencing.ts";
 import { isAddonEnabled } from "../addons.ts";
 import { keyOf, on, patch, self } from "../controller.ts";
 import type { Controller, View } from "../controller.ts";

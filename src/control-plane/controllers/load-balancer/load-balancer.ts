@@ -4,7 +4,7 @@
  */
 import { errorMessage } from "#lib/base/errors.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
-import * as balancing from "#kube/kinds/core/load-balancing.ts";
+import * as balancing from "#kube/contracts/load-balancing.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import type { IpRange } from "#kube/kinds/ip-ranges.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";

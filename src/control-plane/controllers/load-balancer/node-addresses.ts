@@ -2,7 +2,7 @@
  * Assigns node addresses to LoadBalancer Services if no address pool is configured. Each port then belongs to one
  * Service cluster-wide. A node's address is published only after the node has reported that the ports are free.
  */
-import type { BalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import type { BalancerNode } from "#kube/contracts/load-balancing.ts";
 import {
   canonicalIp,
   commonPorts,

@@ -2,8 +2,8 @@
  * Allocates one stable address per IP family from the pool to each LoadBalancer Service. This file does not decide
  * which node announces an address.
  */
-import { canHoldAddress } from "#kube/kinds/core/load-balancing.ts";
-import type { BalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import { canHoldAddress } from "#kube/contracts/load-balancing.ts";
+import type { BalancerNode } from "#kube/contracts/load-balancing.ts";
 import { addressesOf, formatRange, hostsOf, overlapOf, rangeContains } from "#kube/kinds/ip-ranges.ts";
 import type { IpRange } from "#kube/kinds/ip-ranges.ts";
 import { parseCidr, parseIp } from "#kube/kinds/ip.ts";

@@ -1,6 +1,6 @@
 /** Derives a Service's load balancer request and current allocation from its spec, annotations and status. */
-import { balancerReasonOf, portName, requestedIpsAnnotation } from "#kube/kinds/core/load-balancing.ts";
-import type { BalancerReason, BalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import { balancerReasonOf, portName, requestedIpsAnnotation } from "#kube/contracts/load-balancing.ts";
+import type { BalancerReason, BalancerNode } from "#kube/contracts/load-balancing.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import { keyOf } from "../controller.ts";
 import { canonicalJson } from "../hash.ts";

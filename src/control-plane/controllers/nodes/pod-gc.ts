@@ -3,7 +3,7 @@
  * out-of-service nodes, and finished pods above a threshold.
  */
 import { hasReason } from "#lib/base/errors.ts";
-import { isFencingTaint } from "#kube/kinds/coordination/fencing.ts";
+import { isFencingTaint } from "#kube/contracts/fencing.ts";
 import { isAddOrDelete, get, keyOf, on, patch, remove, requeueAfter, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { forEachIndependently } from "../independently.ts";

@@ -7,7 +7,7 @@
  * that list prevents two nodes from using the same disk.
  */
 import { hasReason } from "#lib/base/errors.ts";
-import { fencingTaint } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTaint } from "#kube/contracts/fencing.ts";
 import { create, digest, patch, record, remove, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { collectErrors, forEachIndependently } from "../independently.ts";

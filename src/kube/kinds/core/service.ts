@@ -30,7 +30,7 @@ import { nodePortConflictErrors, duplicatePortErrors } from "./service-ports.ts"
 import { balancerWarnings, serviceWarnings } from "./service-warnings.ts";
 import { nonSpecialIpErrors } from "./special-ip.ts";
 import { allVerbs, clearStatus, keepField, proxyVerbs, statusSubresource } from "../strategy.ts";
-import { sourceRangesKey } from "./load-balancing.ts";
+import { sourceRangesKey } from "./service-annotation-keys.ts";
 
 const schemaName = "io.k8s.api.core.v1.Service";
 

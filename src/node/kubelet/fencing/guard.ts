@@ -4,7 +4,7 @@
  * Works without the API server and the container runtime.
  */
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
-import { fencingTimes } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTimes } from "#kube/contracts/fencing.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { stateAfterBoot, watchdogSeconds } from "./ports.ts";
 import type { GuardState, GuardStateStore, Watchdog } from "./ports.ts";

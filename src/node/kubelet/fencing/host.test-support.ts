@@ -5,12 +5,8 @@
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock, Timer } from "#lib/base/ports.ts";
 import type { ResourceName } from "#kube/client/types.ts";
-import {
-  fencingAnnotation,
-  readFencingPromise,
-  withFencingPromise,
-} from "#kube/kinds/coordination/fencing.ts";
-import type { FencingPromise } from "#kube/kinds/coordination/fencing.ts";
+import { fencingAnnotation, readFencingPromise, withFencingPromise } from "#kube/contracts/fencing.ts";
+import type { FencingPromise } from "#kube/contracts/fencing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import type { Lease } from "#kube/kinds/types/coordination-v1.d.ts";

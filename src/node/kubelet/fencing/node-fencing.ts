@@ -7,7 +7,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "#lib/base/ports.ts";
 import { isShuttingDown } from "#lib/host/processes.ts";
-import { fencingCondition, requestedSparedPods } from "#kube/kinds/coordination/fencing.ts";
+import { fencingCondition, requestedSparedPods } from "#kube/contracts/fencing.ts";
 import type { Node, Pod } from "../types.ts";
 import type { FencingGuard } from "./guard.ts";
 import type { FencedAgent } from "./host.ts";

@@ -9,8 +9,8 @@ import {
   fencingTimes,
   readFencingPromise,
   withFencingPromise,
-} from "#kube/kinds/coordination/fencing.ts";
-import type { FencingPromise } from "#kube/kinds/coordination/fencing.ts";
+} from "#kube/contracts/fencing.ts";
+import type { FencingPromise } from "#kube/contracts/fencing.ts";
 import type { Lease } from "#kube/kinds/types/coordination-v1.d.ts";
 import { leaseNamespace, newLease, renewedLease } from "../node/lease.ts";
 import type { LeaseOptions } from "../node/lease.ts";

@@ -1,7 +1,7 @@
 /** Tests the guard and the renewer together on a simulated host. The test acts as the leader. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { fencingTimes } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTimes } from "#kube/contracts/fencing.ts";
 import { SimulatedHost } from "./host.test-support.ts";
 
 const { expiryMs, killMs, endedMs } = fencingTimes;

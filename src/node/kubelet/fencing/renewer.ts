@@ -4,8 +4,8 @@
  * the Lease.
  */
 import type { Logger, Timer } from "#lib/base/ports.ts";
-import { fencingTimes, mayBeUnique, requestedSparedPods } from "#kube/kinds/coordination/fencing.ts";
-import type { FencingPromise } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTimes, mayBeUnique, requestedSparedPods } from "#kube/contracts/fencing.ts";
+import type { FencingPromise } from "#kube/contracts/fencing.ts";
 import { sleep } from "#lib/async/wait.ts";
 import type { LeaseOptions } from "../node/lease.ts";
 import { isTerminal } from "../plan/pod-phase.ts";

@@ -6,7 +6,7 @@ import { readSettings, writeSetting } from "#kube/client/cluster-settings.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ClusterSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { poolKey } from "#kube/contracts/load-balancing.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";

@@ -7,7 +7,7 @@ import { findAddressOwners } from "#network/load-balancer/address-conflicts.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { ClusterSettings } from "#cluster/state/identity.ts";
-import { toBalancerNode } from "#kube/kinds/core/load-balancing.ts";
+import { toBalancerNode } from "#kube/contracts/load-balancing.ts";
 import { splitCidrs } from "#kube/kinds/ip-families.ts";
 import { addressesOf, formatRange, hostsOf, overlapOf, rangeOf } from "#kube/kinds/ip-ranges.ts";
 import type { IpRange } from "#kube/kinds/ip-ranges.ts";

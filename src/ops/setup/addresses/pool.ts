@@ -4,7 +4,7 @@
 import { readSettings, writeSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { balancerReasonOf, poolKey } from "#kube/kinds/core/load-balancing.ts";
+import { balancerReasonOf, poolKey } from "#kube/contracts/load-balancing.ts";
 import { formatRange, parseRanges } from "#kube/kinds/ip-ranges.ts";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";

@@ -5,7 +5,7 @@
  * elsewhere.
  */
 
-import { fencingTimes, readFencingPromise } from "#kube/kinds/coordination/fencing.ts";
+import { fencingTimes, readFencingPromise } from "#kube/contracts/fencing.ts";
 import { deleteUniquePods, isLabelled, setPinLabel, runningOn, setFencing } from "./applications.ts";
 import { faults, holdWatches } from "./faults.ts";
 import type { FaultName } from "./faults.ts";

@@ -6,7 +6,7 @@
  */
 
 import type { Pod } from "#node/kubelet/types.ts";
-import { fencingCondition } from "#kube/kinds/coordination/fencing.ts";
+import { fencingCondition } from "#kube/contracts/fencing.ts";
 import { Violation } from "../../violation.ts";
 import { findUnconverged } from "../convergence.ts";
 import { hasCondition } from "../object-fields.ts";

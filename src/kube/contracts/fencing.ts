@@ -6,9 +6,9 @@
  */
 import * as v from "valibot";
 import { tryParseJson } from "#lib/base/validate.ts";
-import type { UnfencedNode } from "#kube/contracts/resilience-report.ts";
+import type { UnfencedNode } from "./resilience-report.ts";
 import type { Node, PodSpec, Taint } from "#kube/kinds/types/core-v1.d.ts";
-import type { KubeObject } from "../object.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 
 /**
  * Deadlines measured from the last renewal. Other releases rely on `endedMs` and `fencedMs`, so those must not change.

@@ -5,12 +5,13 @@
  */
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { isObject } from "#lib/base/json.ts";
-import { apiAddressKey } from "#kube/contracts/settings.ts";
-import { isReady } from "../readiness.ts";
-import { familyOf } from "../ip-families.ts";
-import { subnetContains } from "../ip-ranges.ts";
-import { formatIp, parseIp } from "../ip.ts";
-import type { KubeObject } from "../object.ts";
+import { apiAddressKey } from "./settings.ts";
+import { isReady } from "#kube/kinds/readiness.ts";
+import { sourceRangesKey } from "#kube/kinds/core/service-annotation-keys.ts";
+import { familyOf } from "#kube/kinds/ip-families.ts";
+import { subnetContains } from "#kube/kinds/ip-ranges.ts";
+import { formatIp, parseIp } from "#kube/kinds/ip.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 
 export const balancerAddonName = "loadbalancer";
 /** The cluster setting for the address pool. If it is unset, Services use the nodes' own addresses. */
@@ -20,7 +21,6 @@ export const balancerCondition = "trivet.dev/LoadBalancerReady";
 /** The annotation with which a Service requests specific addresses. */
 export const requestedIpsAnnotation = "trivet.dev/load-balancer-ips";
 export const offerAnnotation = "trivet.dev/load-balancer-offer";
-export const sourceRangesKey = "service.beta.kubernetes.io/load-balancer-source-ranges";
 const excludeLabel = "node.kubernetes.io/exclude-from-external-load-balancers";
 
 /** NodeAddresses and PoolAddress mean that the Service has been assigned its addresses. */

@@ -20,7 +20,9 @@ test("a port that is added to a Service is not served before the controller has 
 });
 
 test("source ranges can come from the annotation, and block an IP family that they omit", () => {
-  const metadata = { annotations: { [balancing.sourceRangesKey]: " 192.0.2.0/24, 10.0.0.0/8" } };
+  const metadata = {
+    annotations: { "service.beta.kubernetes.io/load-balancer-source-ranges": " 192.0.2.0/24, 10.0.0.0/8" },
+  };
   assert.deepEqual(balancing.sourceRangesOf({ ...managed, metadata }), [
     "192.0.2.0/24",
     "10.0.0.0/8",
