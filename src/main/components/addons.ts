@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { ingressAddon } from "#ingress/addon.ts";
-import { dashboardAddon } from "#addons/manager/dashboard.ts";
+import { dashboardAddon } from "#dashboard/addon.ts";
 import {
   compatibilityAddon,
   evictionAddon,

@@ -3,7 +3,7 @@
  * without access to Secrets, for users who have no other token.
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { Addon } from "./addon.ts";
+import type { Addon } from "#addons/manager/addon.ts";
 
 const dashboardPath = "/trivet/dashboard";
 
