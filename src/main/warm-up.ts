@@ -1,95 +1,34 @@
 /**
- * A script that fills the Node.js compile cache by loading every module that `trivet serve` uses, and then exits. The
- * list must be complete: one uncached module makes Node.js load its TypeScript parser into that thread, which costs
- * about 20 MB until the process exits.
+ * A script that fills the Node.js compile cache by loading every module that `trivet serve` may use, and then exits.
+ * One uncached module makes Node.js load its TypeScript parser into that thread, which costs about 20 MB until the
+ * process exits. So this script follows the lazy imports of each module that it loads.
  */
-await Promise.all([
-  import("./serve.ts"),
-  import("./components/datastore.ts"),
-  import("./roles/control-plane.ts"),
-  import("./components/node.ts"),
-  import("#ops/backup/service.ts"),
-  import("#cluster/backend/external-datastore.ts"),
-  import("#control-plane/manager/manager.ts"),
-  import("#storage/local/plan/controllers.ts"),
-  import("#storage/local/node/node-storage.ts"),
-  import("#storage/local/replication/node/node-replication.ts"),
-  import("#storage/local/replication/sharing/node-sharing.ts"),
-  import("#storage/local/replication/metrics.ts"),
-  import("#network/storage-ports/compile-guard.ts"),
-  import("#storage/local/replication/preflight.ts"),
-  import("#storage/local/node/project-quotas.ts"),
-  import("#storage/backup/transfer/server.ts"),
-  import("#addons/manager/custom/watcher.ts"),
-  import("#addons/metrics/scraper.ts"),
-  import("#kube/kinds/metrics/node-metrics.ts"),
-  import("#kube/kinds/metrics/pod-metrics.ts"),
-  import("#apiserver/auth/sign-on/sign-on.ts"),
-  import("#apiserver/audit/policy-file.ts"),
-  import("#apiserver/audit/webhook.ts"),
-  import("#apiserver/encryption/management.ts"),
-  import("#apiserver/encryption/configured/follow-config.ts"),
-  import("#apiserver/encryption/configured/kms-provider.ts"),
-  import("jose"),
-  import("yaml"),
-  import("tar-stream"),
-  import("#cluster/pki/signing.ts"),
-  import("./roles/worker.ts"),
-  import("./roles/witness.ts"),
-  import("#ops/reset/clean-up.ts"),
-  import("#ops/undo/restored-data.ts"),
-  import("#ops/admin-client/user-kubeconfig.ts"),
-  import("#ops/reset/disarm-fencing.ts"),
-  import("#node/kubelet/fencing/host.ts"),
-  import("#ops/reset/stop-pods.ts"),
-  import("#node/kubelet/check-reservations.ts"),
-  import("#node/config/watch-settings.ts"),
-  import("#node/kubelet/shutdown/pods.ts"),
-  import("#node/kubelet/shutdown/inhibitor.ts"),
-  import("#node/kubelet/stream/configz.ts"),
-  import("#node/kubelet/stream/log-query.ts"),
-  import("#node/kubelet/stream/pod-requests.ts"),
-  import("#node/kubelet/stream/sessions.ts"),
-  import("#apiserver/server/listener/web-sockets.ts"),
-  import("#ops/images/images.ts"),
-  import("#node/kubelet/hardware/agent-hardware.ts"),
-  import("#node/resource-managers/cdi-files.ts"),
-  import("#node/kubelet/pulls/credential-providers.ts"),
-  import("#node/kubelet/pulls/resumable-pulls.ts"),
-  import("#node/kubelet/static/static-pods.ts"),
-  import("#node/plugin-registry/handshake.ts"),
-  import("#node/kubelet/users/user-namespaces.ts"),
-  import("#node/volumes/node-volumes.ts"),
-  import("#node/kubelet/image-sharing/service.ts"),
-  import("#node/kubelet/image-sharing/catalogue-route.ts"),
-  import("#addons/registry/registry.ts"),
-  import("#addons/registry/node-access.ts"),
-  import("./components/mesh.ts"),
-  import("#network/manager/external-cni.ts"),
-  import("#network/dns/custom/watch.ts"),
-  import("#ingress/plan/settings.ts"),
-  import("#network/dns/shared-slice.ts"),
-  import("#network/load-balancer/start.ts"),
-  import("#network/load-balancer/virtual-ip-controller.ts"),
-  import("#migration/compatibility/classes.ts"),
-  import("#ingress/control/controller.ts"),
-  import("#ingress/control/closed-routes.ts"),
-  import("#ingress/node/proxy-manager.ts"),
-  import("#ops/query/query.ts"),
-  import("#ops/upgrade/release-facts.ts"),
-  import("#datastore/store/stored-format.ts"),
-  import("#control-plane/manager/resilience-report.ts"),
-  import("#cli/program.ts"),
-  import("#ops/config/sources.ts"),
-  import("#lib/async/progress.ts"),
-  import("#ops/upgrade/local-steps.ts"),
-  import("#ops/upgrade/step-stream.ts"),
-  import("#datastore/etcd/server.ts"),
-  import("./components/dashboard.ts"),
-  import("./dashboard-process.ts"),
-  import("#apiserver/auth/sign-on/authentication-config.ts"),
-  // This entry point of the datastore's worker thread is compiled and then throws, because this is the main thread.
-  import("#datastore/replica/thread.ts").catch(() => undefined),
-]);
+import { readFileSync } from "node:fs";
+import { registerHooks } from "node:module";
 
-export {};
+const sources = new URL("../", import.meta.url).href;
+const lazyImport = /\bimport\(\s*"([^"]+)"/g;
+
+/** The URLs of Trivet's own modules. The loop below also visits those that it adds. */
+const loaded = new Set<string>();
+registerHooks({
+  resolve(specifier, context, next) {
+    const resolved = next(specifier, context);
+    if (resolved.url.startsWith(sources)) loaded.add(resolved.url);
+    return resolved;
+  },
+});
+
+// The entry points of a node, of its child processes, and of its replica thread, which throws in the main thread.
+await import("#cli/program.ts");
+await import("./serve.ts");
+await import("./dashboard-process.ts");
+await import("#cluster/pki/signing.ts");
+await import("#datastore/replica/thread.ts").catch(() => undefined);
+
+for (const url of loaded) {
+  // Only the commands in `cli/node` run with a node's V8 flags, for which this cache is valid.
+  if (url.startsWith(`${sources}cli/`) && !url.startsWith(`${sources}cli/node/`)) continue;
+  for (const [, specifier = ""] of readFileSync(new URL(url), "utf8").matchAll(lazyImport))
+    await import(specifier.startsWith(".") ? new URL(specifier, url).href : specifier);
+}
