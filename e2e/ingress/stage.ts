@@ -6,6 +6,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { builtInAddon } from "#addons/manager/addon.ts";
 import { AddonHost } from "#addons/manager/host.ts";
 import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -87,7 +88,14 @@ export async function startStage() {
     addRoute: api.addRoute.bind(api),
     addResources: api.addResources.bind(api),
   };
-  const host = new AddonHost({ catalogue: [addon], client, clock, logger, addRoute, addResources });
+  const host = new AddonHost({
+    catalogue: [builtInAddon("ingress", addon)],
+    client,
+    clock,
+    logger,
+    addRoute,
+    addResources,
+  });
   const services = createInformer({ client, resource: builtIn.Service, clock, logger });
   const worker = as("system:node:one", "system:nodes", trivetNodesGroup);
   const newProxyManager = (): ProxyManager =>

@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import { addonNames } from "#kube/contracts/addons.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { taintText } from "#kube/contracts/node-identity.ts";
 import { readPolicy } from "#ops/backup/policy-client.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
-import { builtInAddons } from "#ops/config/entries.ts";
 import type { Lab } from "#lab/lab.ts";
 import { createLab } from "#lab/lab.ts";
 import { hasKubectl, Kubectl, launcher, must, skipUnlessRoot, waitFor } from "../harness/harness.ts";
@@ -125,7 +125,7 @@ taints: [gpu=a100:NoSchedule]
       "metrics",
       "storage",
     ]);
-    assert.deepEqual(new Set([...enabled, ...disabled]), new Set(builtInAddons));
+    assert.deepEqual(new Set([...enabled, ...disabled]), new Set(addonNames));
     assert.ok(await servesTlsName("old.test"));
   });
 

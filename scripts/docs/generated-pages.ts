@@ -1,12 +1,14 @@
 /** Compares the generated pages with the definitions that they describe. */
 import { createProgram } from "#cli/program.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
+import { withAddonTable } from "./addon-table.ts";
 import { cliReference } from "./cli-reference.ts";
 import { configurationReference } from "./configuration-reference.ts";
 import { metricCatalog } from "./metric-catalog.ts";
 import { metricsReference } from "./metrics-reference.ts";
 import { withProgramTables } from "./program-tables.ts";
 
+const addons = "docs/operate/addons.md";
 const requirements = "docs/install/requirements.md";
 
 /** The command tree. It needs no context, because no command is run. */
@@ -20,6 +22,7 @@ export async function stalePages(
     { path: "docs/reference/cli.md", markdown: cliReference(program) },
     { path: "docs/reference/configuration.md", markdown: configurationReference() },
     { path: "docs/reference/metrics.md", markdown: metricsReference(await metricCatalog()) },
+    { path: addons, markdown: withAddonTable(read(addons)) },
     { path: requirements, markdown: withProgramTables(read(requirements)) },
   ].filter(({ path, markdown }) => read(path) !== markdown);
 }

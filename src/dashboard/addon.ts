@@ -3,7 +3,7 @@
  * without access to Secrets, for users who have no other token.
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { Addon } from "#addons/manager/addon.ts";
+import type { AddonServer, Addon } from "#addons/manager/addon.ts";
 
 const dashboardPath = "/trivet/dashboard";
 
@@ -11,11 +11,8 @@ const accountName = "trivet-dashboard";
 const accountNamespace = "kube-system";
 const rbac = "rbac.authorization.k8s.io";
 
-export function dashboardAddon(start: Addon["start"]): Addon {
+export function dashboardAddon(start: Addon["start"]): AddonServer {
   return {
-    name: "dashboard",
-    description: "Web dashboard with problems, objects, logs, shells, metrics and history",
-    requires: [],
     objects: [
       {
         apiVersion: "v1",

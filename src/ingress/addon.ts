@@ -1,11 +1,11 @@
 /**
- * Declares the `ingress` add-on, the built-in Ingress and Gateway API controller, which runs an nginx proxy on every
+ * Starts the `ingress` add-on, the built-in Ingress and Gateway API controller, which runs an nginx proxy on every
  * node. Its implementation is loaded only when the add-on is enabled. See README.md.
  */
-import type { Addon } from "#addons/manager/addon.ts";
+import type { AddonServer } from "#addons/manager/addon.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { ControllerOptions } from "./control/controller.ts";
-import { addonName, className, controllerName, httpPort, httpsPort } from "./names.ts";
+import { className, controllerName, httpPort, httpsPort } from "./names.ts";
 import { ingressService } from "./plan/service-object.ts";
 
 export interface IngressAddonOptions extends Pick<
@@ -16,11 +16,8 @@ export interface IngressAddonOptions extends Pick<
   dir: string | undefined;
 }
 
-export function ingressAddon({ dir, ...options }: IngressAddonOptions): Addon {
+export function ingressAddon({ dir, ...options }: IngressAddonOptions): AddonServer {
   return {
-    name: addonName,
-    description: "Serves Ingresses and the Gateway API on ports 80 and 443 of every node",
-    requires: [],
     objects: [
       {
         apiVersion: "networking.k8s.io/v1",
@@ -35,7 +32,6 @@ export function ingressAddon({ dir, ...options }: IngressAddonOptions): Addon {
       "kubectl get ingress     # shows the addresses that the hostname must resolve to",
       `for a Gateway, set gatewayClassName: ${className}`,
     ],
-    whenDisabled: "Ingresses, Gateways, routes and the Gateway API CRDs are kept",
     async prepare() {
       if (dir === undefined) return;
       const { ensureNginx } = await import("./node/installation.ts");

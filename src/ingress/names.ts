@@ -1,7 +1,5 @@
 /** Defines the object names, annotations and ports of the ingress add-on. */
 
-export { ingressAddonName as addonName } from "#kube/contracts/settings.ts";
-
 /** The name of the built-in IngressClass and GatewayClass. */
 export const className = "trivet";
 export const controllerName = "trivet.dev/ingress";

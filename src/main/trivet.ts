@@ -16,6 +16,7 @@ const context: CommandContext = {
   progress: new Progress((text) => process.stderr.write(text), performance.now.bind(performance)),
   print: (text) => process.stdout.write(`${text}\n`),
   serve: async (options) => (await import("./serve.ts")).serve(options),
+  addonCheck: async (name) => (await import("./addons.ts")).addonParts[name]?.check?.(),
 };
 
 // The reader may close the pipe early, as in `trivet status | head -1`.

@@ -21,7 +21,7 @@ import type { CrdSpec } from "#addons/manager/custom/manifest.ts";
 import type { ObjectReference } from "#addons/manager/custom/record.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { equalJson } from "#lib/base/json.ts";
-import { compatibilityAddonName, compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
+import { compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
 /**
@@ -99,7 +99,7 @@ export async function preflight(
 function ownershipConflict(live: KubeObject, addon: string): Error {
   if (live.metadata.labels?.[compatibilityLabel] !== undefined)
     return new Error(
-      `${titleOf(live)}: the object belongs to add-on "${compatibilityAddonName}"; to replace it, first run "kubectl delete ${live.kind} ${live.metadata.name}"`,
+      `${titleOf(live)}: the object belongs to add-on "compatibility-classes"; to replace it, first run "kubectl delete ${live.kind} ${live.metadata.name}"`,
     );
   return new Error(
     `${titleOf(live)}: ${ownershipConflictMessage(live)}; omit it from the add-on, or let the add-on adopt it by setting the label ${ownerLabel}=${addon}`,

@@ -1,8 +1,8 @@
 /**
- * The interface of a built-in add-on, which is defined as one object literal. An add-on runs in Trivet's process on
- * every control-plane node and pulls no image. Its implementation is not loaded until it is enabled. `main` lists all
- * add-ons.
+ * A built-in add-on as a control-plane node runs it: its declaration, and a server in Trivet's own process that pulls
+ * no image. The server's implementation is not loaded until the add-on is enabled.
  */
+import { type AddonDeclaration, type AddonName, builtInAddons } from "#kube/contracts/addons.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import type { HttpRoute } from "#lib/base/http.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
@@ -34,18 +34,13 @@ export interface RunningAddon {
   close(): Promise<void>;
 }
 
-export interface Addon {
+export interface Addon extends Pick<AddonDeclaration, "description" | "whenDisabled"> {
   name: string;
-  /** A one-sentence summary for `trivet addons`. */
-  description: string;
-  /** Names of add-ons that must be enabled as well; enabling this one enables them. */
   requires: readonly string[];
   /** Objects that exist while the add-on is enabled. If an object has a `status`, that is applied too. */
   objects: readonly KubeObject[];
   /** Returns the hints that `trivet enable` prints, one per line. `apiUrl` is "https://host:port". */
   nextSteps(apiUrl: string): string[];
-  /** A message about the remaining data, which `trivet disable` prints. */
-  whenDisabled?: string;
   /**
    * Runs before the add-on is enabled, on the node that received the request. Throw a StatusError to reject the
    * request.
@@ -53,4 +48,19 @@ export interface Addon {
   prepare?(): Promise<void>;
   /** Resolves once the add-on is running on this node. It should load its implementation with `import()`. */
   start(context: AddonContext): Promise<RunningAddon>;
+}
+
+export type AddonServer = Partial<Pick<Addon, "objects" | "nextSteps" | "prepare" | "start">>;
+
+export function builtInAddon(name: AddonName, server: AddonServer = {}): Addon {
+  const { nextSteps = [], requires = [], ...declaration } = builtInAddons[name];
+  return {
+    ...declaration,
+    name,
+    requires,
+    objects: [],
+    start: async () => ({ close: () => Promise.resolve() }),
+    ...server,
+    nextSteps: (apiUrl) => [...nextSteps, ...(server.nextSteps?.(apiUrl) ?? [])],
+  };
 }

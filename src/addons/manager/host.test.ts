@@ -6,6 +6,7 @@ import { connect } from "node:net";
 import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { builtInAddon } from "./addon.ts";
 import { createApiServer } from "#apiserver/server/server.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
@@ -226,7 +227,7 @@ test("metrics.k8s.io serves node and pod metrics only while the add-on is enable
   const metricsPath = "/apis/metrics.k8s.io/v1beta1";
   await assert.rejects(client.getPath(metricsPath));
 
-  const addons = host(metricsAddon);
+  const addons = host(builtInAddon("metrics", metricsAddon));
   await addons.switch({ enable: ["metrics"], disable: [] });
   const list = (plural: string, query = "") =>
     client.getPath(`${metricsPath}/${plural}`, { query }) as Promise<{ kind: string; items: KubeObject[] }>;

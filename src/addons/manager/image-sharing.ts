@@ -3,30 +3,18 @@
  * images, and nodes share images while it exists. Each control-plane node serves the HTTP route that updates it.
  */
 import type { HttpHandler } from "#lib/base/http.ts";
-import {
-  catalogueName,
-  catalogueNamespace,
-  cataloguePath,
-  imageSharingAddonName,
-} from "#kube/contracts/shared-images.ts";
-import type { Addon, AddonContext } from "./addon.ts";
+import { catalogueName, catalogueNamespace, cataloguePath } from "#kube/contracts/shared-images.ts";
+import type { AddonServer, AddonContext } from "./addon.ts";
 
 /** `loadRoute` is called on the first request. The route does its own authorization. */
-export function imageSharingAddon(loadRoute: (context: AddonContext) => Promise<HttpHandler>): Addon {
+export function imageSharingAddon(loadRoute: (context: AddonContext) => Promise<HttpHandler>): AddonServer {
   return {
-    name: imageSharingAddonName,
-    description: "Copies imported images to every node",
-    requires: [],
     objects: [
       {
         apiVersion: "v1",
         kind: "ConfigMap",
         metadata: { namespace: catalogueNamespace, name: catalogueName },
       },
-    ],
-    nextSteps: () => [
-      '"trivet images import FILE" now copies the image to every node.',
-      'To share an image that was imported earlier, run "trivet images share NAME" on its node.',
     ],
     async start(context) {
       let route: Promise<HttpHandler> | undefined;

@@ -2,6 +2,7 @@
  * Reads and updates the set of enabled add-ons. The ConfigMap kube-system/trivet-addons has one key per enabled add-on,
  * so the set is replicated, watched and backed up like any other object.
  */
+import type { AddonName } from "#kube/contracts/addons.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
@@ -17,7 +18,7 @@ export function enabledAddonsIn(state: ConfigMap | undefined): Set<string> {
   return new Set(entries.filter(([, value]) => value === enabledValue).map(([name]) => name));
 }
 
-export async function isAddonEnabled(client: Client, name: string): Promise<boolean> {
+export async function isAddonEnabled(client: Client, name: AddonName): Promise<boolean> {
   return enabledAddonsIn(await unlessMissing(client.get(configMaps, addonsNamespace, addonsName))).has(name);
 }
 

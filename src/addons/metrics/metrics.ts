@@ -1,10 +1,7 @@
 /** Defines the `metrics` add-on, which serves metrics.k8s.io/v1beta1 for `kubectl top` and autoscaling. */
-import type { Addon } from "#addons/manager/addon.ts";
+import type { AddonServer } from "#addons/manager/addon.ts";
 
-export const metricsAddon: Addon = {
-  name: "metrics",
-  description: "CPU and memory usage of nodes and pods, for kubectl top and the horizontal pod autoscaler",
-  requires: [],
+export const metricsAddon: AddonServer = {
   objects: [
     {
       apiVersion: "apiregistration.k8s.io/v1",
@@ -38,7 +35,6 @@ export const metricsAddon: Addon = {
       ],
     },
   ],
-  nextSteps: () => ["kubectl top nodes", "kubectl top pods -A"],
   async start(context) {
     const [{ Scraper }, nodes, pods] = await Promise.all([
       import("./scraper.ts"),

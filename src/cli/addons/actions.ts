@@ -4,17 +4,17 @@
  */
 import { existsSync } from "node:fs";
 import { basename, resolve } from "node:path";
+import { isBuiltInAddon } from "#kube/contracts/addons.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
 import { listAddons, toggleAddons } from "#ops/admin-client/addons.ts";
 import { parseAddonArguments } from "./arguments.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { resolveCustomAddonName, isAddonSource } from "#addons/installer/source.ts";
 import type { AddonSource } from "#addons/installer/source.ts";
-import { waitForAddons } from "./readiness/wait.ts";
+import { waitForAddons } from "#addons/readiness/wait.ts";
 import { splitAddonWord, translateAddons } from "#migration/microk8s/addon-names.ts";
 import type { AddonRequest } from "#migration/microk8s/addon-names.ts";
 import { applyAddonSettings, describeRequest } from "#migration/microk8s/addons.ts";
-import { builtInAddons } from "#ops/config/entries.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
 import type { AddonArgumentFlags } from "../microk8s/flags.ts";
 import { json, printable, table } from "../shared/output.ts";
@@ -127,7 +127,7 @@ function hasNativeMeaning(
     )
   )
     return true;
-  return dialect === undefined && (builtInAddons.includes(word) || (isAddonSource(word) && existsSync(word)));
+  return dialect === undefined && (isBuiltInAddon(word) || (isAddonSource(word) && existsSync(word)));
 }
 
 async function toggleAll(
@@ -140,7 +140,7 @@ async function toggleAll(
   const { dataDir } = flags;
   const warn = (text: string): void => context.progress.line(text);
   // The node rejects an unknown name. It must do so before any setting changes.
-  const unknown = names.filter((name) => !builtInAddons.includes(name));
+  const unknown = names.filter((name) => !isBuiltInAddon(name));
   if (unknown.length > 0 && requests.length > 0) await toggleAddons(dataDir, { [verb]: unknown });
   for (const request of requests) await applyAddonSettings(dataDir, request, warn);
   const all = [...names, ...requests.flatMap(({ addons }) => addons)];
@@ -170,7 +170,9 @@ async function toggleBuiltIn(
   const { changed, failures, nextSteps } = await toggled;
   const report = (line: string): void => context.progress.line(printable([line]));
   const found =
-    verb === "enable" ? await waitForAddons(dataDir, names, { timeoutMs: timeout * 1000, report }) : [];
+    verb === "enable"
+      ? await waitForAddons(context, dataDir, names, { timeoutMs: timeout * 1000, report })
+      : [];
   for (const { kind, cause } of found) if (kind === "note") report(`warning: ${cause}`);
   const obstacles = found.filter(({ kind }) => kind !== "note");
   const lines = changed.map(

@@ -2,7 +2,6 @@
  * Parses the values that follow a built-in add-on's name, such as the address range in `trivet enable loadbalancer
  * 192.0.2.200-192.0.2.220`. Each add-on's handler is loaded on demand.
  */
-import { balancerAddonName } from "#kube/contracts/load-balancing.ts";
 
 interface AddonSetting {
   /** Applies the values. If they are invalid, rejects without changing anything. */
@@ -19,7 +18,7 @@ interface Grammar {
 
 const grammars = new Map<string, Grammar>([
   [
-    balancerAddonName,
+    "loadbalancer",
     {
       argument: /^(nodes$|\d+\.|[\da-f]{0,4}:)/i,
       load: async () => (await import("#ops/setup/addresses/pool.ts")).poolSetting,

@@ -23,7 +23,8 @@ export async function upCommand(context: CommandContext, flags: SetupFlags): Pro
   if (!flags.dryRun) requireRoot("up");
   const request = buildRequest(context, flags);
   const outcome = await setUpNode(request);
-  if (request.start && (outcome.kind === "up" || outcome.kind === "done")) await verifyAddons(request);
+  if (request.start && (outcome.kind === "up" || outcome.kind === "done"))
+    await verifyAddons(context, request);
   printOutcome(context, flags.dataDir, outcome);
 }
 
@@ -48,14 +49,14 @@ function buildRequest(context: CommandContext, flags: SetupFlags): SetupRequest 
 }
 
 /** Includes unchanged entries, so that repeating a failed command fails until the cause is gone. */
-async function verifyAddons({ context, dataDir, input }: SetupRequest): Promise<void> {
+async function verifyAddons(context: CommandContext, { dataDir, input }: SetupRequest): Promise<void> {
   const { addons = {}, timeout = defaultTimeoutSeconds.ready } = input.all;
   const names = Object.keys(addons).filter((name) => addons[name]);
   if (names.length === 0 || readIdentity(dataDir)?.role !== "control-plane") return;
-  const { waitForAddons } = await import("../addons/readiness/wait.ts");
+  const { waitForAddons } = await import("#addons/readiness/wait.ts");
   await context.progress.step("waiting until the add-ons work", async (reportRaw) => {
     const report = (line: string): void => reportRaw(printable([line]));
-    const found = await waitForAddons(dataDir, names, { timeoutMs: timeout * 1000, report });
+    const found = await waitForAddons(context, dataDir, names, { timeoutMs: timeout * 1000, report });
     for (const { kind, cause } of found) if (kind === "note") report(`warning: ${cause}`);
     const causes = found
       .filter(({ kind }) => kind !== "note")

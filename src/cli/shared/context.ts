@@ -1,6 +1,7 @@
 /**
  * The context that `main` passes to every command: output, the installed release, and the function that runs a node.
  */
+import type { AddonChecks } from "#addons/readiness/obstacles.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { RangeOptions } from "#cluster/state/ranges.ts";
 import type { DatastoreFlags } from "#ops/setup/datastore.ts";
@@ -33,7 +34,7 @@ export interface ServeOptions {
   wireguard?: boolean | undefined;
 }
 
-export interface CommandContext extends OperationContext {
+export interface CommandContext extends OperationContext, AddonChecks {
   /** Runs the node in the foreground. It is injected, because `cli` may not import `main`. */
   serve(options: ServeOptions): Promise<void>;
   /** Writes to standard output. */

@@ -1,5 +1,5 @@
 /** `trivet check`: tests the host and, if it has a node, the cluster. */
-import { addonProblems } from "../addons/readiness/wait.ts";
+import { addonProblems } from "#addons/readiness/wait.ts";
 import { runChecks } from "#ops/check/check.ts";
 import { needsAttention } from "#ops/check/result.ts";
 import type { CheckResult } from "#ops/check/result.ts";
@@ -24,7 +24,7 @@ export async function checkCommand(
     ...flags,
     timeoutMs: flags.timeout * 1000,
     signal,
-    addonProblems,
+    addonProblems: (dataDir) => addonProblems(context, dataDir),
   })) {
     signal.throwIfAborted();
     checks.push(result);

@@ -1,4 +1,5 @@
 /** Reads which add-ons are enabled from the ConfigMap that the add-on manager writes. */
+import type { AddonName } from "#kube/contracts/addons.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { addonsName, addonsNamespace, enabledValue } from "#kube/contracts/settings.ts";
 import type { View } from "./controller.ts";
@@ -9,6 +10,6 @@ export function isAddonsConfigChange(object: KubeObject | undefined, old: KubeOb
   return (object ?? old)?.metadata.name === addonsName;
 }
 
-export function isAddonEnabled(view: View, name: string): boolean {
+export function isAddonEnabled(view: View, name: AddonName): boolean {
   return view.get(configMaps, addonsNamespace, addonsName)?.data?.[name] === enabledValue;
 }

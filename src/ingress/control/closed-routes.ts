@@ -5,7 +5,6 @@
 import { isAddonEnabled } from "#addons/manager/state.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Client } from "#kube/client/types.ts";
-import { addonName } from "../names.ts";
 import { plan } from "../plan/plan.ts";
 import { keyOf } from "../plan/view.ts";
 import { TrackingView } from "./tracking-view.ts";
@@ -16,7 +15,7 @@ const timeoutMs = 60_000;
 
 /** Returns one "KIND NAMESPACE/NAME (causes)" per object. Rejects if the objects cannot be read. */
 export async function findClosedRoutes(client: Client): Promise<string[]> {
-  if (!(await isAddonEnabled(client, addonName))) return [];
+  if (!(await isAddonEnabled(client, "ingress"))) return [];
   let change = Promise.withResolvers<void>();
   let cause = "timed out";
   const warn = (_message: string, fields?: object): void => void (cause = JSON.stringify(fields));

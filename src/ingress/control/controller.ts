@@ -13,7 +13,7 @@ import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
 import { AcmeIssuer } from "../acme/issuer.ts";
 import { readLedger } from "../acme/ledger.ts";
 import { PendingCertificates } from "../acme/pending.ts";
-import { addonName, feedPath, ingressKey, sliceManager } from "../names.ts";
+import { feedPath, ingressKey, sliceManager } from "../names.ts";
 import { plan } from "../plan/plan.ts";
 import type { Plan } from "../plan/plan.ts";
 import { keyOf, namespaceOf } from "../plan/view.ts";
@@ -200,7 +200,7 @@ class Controller implements RunningAddon {
   /** If the add-on has been disabled, returns a plan without proxies, which clears the addresses from all statuses. */
   #planIfDisabled(): Plan | undefined {
     const state = this.#cache.informerOf("ConfigMap")?.get(`${addonsNamespace}/${addonsName}`);
-    if (!this.#cache.isSynced || enabledAddonsIn(state).has(addonName)) return undefined;
+    if (!this.#cache.isSynced || enabledAddonsIn(state).has("ingress")) return undefined;
     const view = new TrackingView(this.#cache, this.#options.isReserved);
     return plan(view, { hasProxies: false, seniority: storedSeniority(view) });
   }

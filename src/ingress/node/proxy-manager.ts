@@ -11,7 +11,7 @@ import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client } from "#kube/client/types.ts";
 import { builtIn, fieldManager } from "../control/resources.ts";
-import { addonName, portsAnnotation } from "../names.ts";
+import { portsAnnotation } from "../names.ts";
 import type { Endpoint, Table } from "../plan/model.ts";
 import { proxyUid } from "./processes.ts";
 import { hasRunIn, Proxy, removeProxy, unservedPorts } from "./proxy.ts";
@@ -93,7 +93,7 @@ export class ProxyManager {
     const { client, nodeName, hasService } = this.#options;
     // Deleting the Service must not stop the proxies while the add-on is enabled.
     const isEnabled =
-      hasService() || (this.#isEnabled !== false && (await isAddonEnabled(client, addonName)));
+      hasService() || (this.#isEnabled !== false && (await isAddonEnabled(client, "ingress")));
     if (isEnabled !== this.#isEnabled) this.#proxyReconciler.trigger();
     this.#isEnabled = isEnabled;
     const annotation = isEnabled ? this.#states && annotationOf(this.#states) : null;

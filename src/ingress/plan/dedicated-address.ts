@@ -51,8 +51,7 @@ export class DedicatedAddresses {
 
   constructor(draft: Draft) {
     const dataOf = (key: string): Record<string, string> => draft.view.get("ConfigMap", key)?.data ?? {};
-    const isEnabled =
-      dataOf(`${addonsNamespace}/${addonsName}`)[balancing.balancerAddonName] === enabledValue;
+    const isEnabled = dataOf(`${addonsNamespace}/${addonsName}`)["loadbalancer"] === enabledValue;
     const hasPool = balancing.poolKey in dataOf(`${settingsNamespace}/${settingsName}`);
     this.#draft = draft;
     this.#source = !isEnabled ? undefined : hasPool ? "pool" : "nodes";

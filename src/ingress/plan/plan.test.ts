@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { InvalidDataError } from "#lib/base/validate.ts";
-import { balancerAddonName, balancerCondition, poolKey } from "#kube/contracts/load-balancing.ts";
+import { balancerCondition, poolKey } from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { addonsName, enabledValue, settingsName } from "#kube/contracts/settings.ts";
 import { renderNginxConfig } from "../config/nginx.ts";
@@ -152,7 +152,7 @@ test("a Gateway's Service type and address depend on the load balancer's configu
     metadata: { namespace: "kube-system", name },
     data,
   });
-  const enabled = settings(addonsName, { [balancerAddonName]: enabledValue });
+  const enabled = settings(addonsName, { ["loadbalancer"]: enabledValue });
   const pool = settings(settingsName, { [poolKey]: "192.0.2.200/29" });
   const newer = gateway("b", {});
   const cluster = [gatewayClass, gateway("a", {}), newer, node(1, '{"80":"","30000":""}')];
@@ -177,7 +177,7 @@ test("an address that cannot be assigned is rejected, as is a NodePort that the 
   const withAddress = gateway("a", {});
   Object.assign(withAddress["spec"] as object, { addresses: [{ type: "IPAddress", value: "203.0.113.9" }] });
   const metadata = { namespace: "kube-system", name: addonsName };
-  const enabled = { kind: "ConfigMap", metadata, data: { [balancerAddonName]: enabledValue } };
+  const enabled = { kind: "ConfigMap", metadata, data: { ["loadbalancer"]: enabledValue } };
   const { reports, objects } = planOf(gatewayClass, withAddress, enabled);
   assert.deepEqual([reports.at(-1)?.status.conditions?.[1]?.reason, objects.length], ["AddressNotUsable", 1]);
   const cluster = [gatewayClass, withAddress, route("HTTPRoute", "a", ["h"])];

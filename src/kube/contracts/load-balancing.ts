@@ -13,7 +13,6 @@ import { subnetContains } from "#kube/kinds/ip-ranges.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
-export const balancerAddonName = "loadbalancer";
 /** The cluster setting for the address pool. If it is unset, Services use the nodes' own addresses. */
 export const poolKey = "loadBalancerPool";
 export const balancerClass = "trivet.dev/load-balancer";

@@ -29,12 +29,7 @@ export const customDnsName = "coredns-custom";
 export const customDnsKey = "coredns-custom";
 export const customDnsDisabled = `all keys are ignored in this cluster; to apply them, run: ${commandToSet(customDnsKey, "on")}`;
 
-/** The ConfigMap that has a key for each enabled add-on, and the names of the add-ons that enable kubelet features. */
+/** The ConfigMap that has a key for each enabled add-on. */
 export const addonsNamespace = "kube-system";
 export const addonsName = "trivet-addons";
 export const enabledValue = "enabled";
-
-export const imageCollectionAddonName = "image-collection";
-export const evictionAddonName = "eviction";
-export const storageAddonName = "storage";
-export const ingressAddonName = "ingress";

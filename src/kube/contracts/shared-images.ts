@@ -6,7 +6,6 @@
 import * as v from "valibot";
 import { parseJson, tryParseJson } from "#lib/base/validate.ts";
 
-export const imageSharingAddonName = "image-sharing";
 export const catalogueNamespace = "kube-system";
 export const catalogueName = "trivet-images";
 export const catalogueKey = "catalogue.json";

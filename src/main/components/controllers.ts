@@ -13,6 +13,7 @@ import type { MetricFamily } from "#lib/base/exposition.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import { addonParts } from "../addons.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ControlPlaneContext } from "./context.ts";
 import { createComponentClient, componentMetrics, withProcessMetrics } from "./metrics.ts";
@@ -25,8 +26,7 @@ export async function startControllers(
   const { identity, replica, machines: reachability, lifecycle, logger } = node;
   const { pki } = node.currentPki;
   const { startManager } = await import("#control-plane/manager/manager.ts");
-  const { storageControllers } = await import("#storage/local/plan/controllers.ts");
-  const { compatibilityClassController } = await import("#migration/compatibility/classes.ts");
+  const ofAddons = await Promise.all(Object.values(addonParts).flatMap((each) => each.controllers?.() ?? []));
   const metrics = { controllers: componentMetrics(), scheduler: componentMetrics() };
   for (const [name, each] of Object.entries(metrics))
     server.addRoute({
@@ -64,7 +64,7 @@ export async function startControllers(
       : {}),
     machines: reachability,
     probePort,
-    moreControllers: [...storageControllers, compatibilityClassController],
+    moreControllers: ofAddons.flat(),
     checkPolicyTypes: (policy) => policyTypeWarnings(server.registry, policy),
     certificates: {
       read: readRequest,

@@ -2,6 +2,7 @@
  * Writes the default cluster-wide settings and enables the default add-ons, when the first node of a new cluster
  * starts. Upgraded and restored clusters do not get these defaults, so that they keep their behavior.
  */
+import { defaultAddons } from "#kube/contracts/addons.ts";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { auditKey } from "#apiserver/audit/default-policy.ts";
 import {
@@ -16,15 +17,6 @@ import { hostTimeZone } from "#lib/host/time-zone.ts";
 import { retentionKey, retentionOfNewClusters } from "#ops/undo/journal/retention.ts";
 import { cronJobTimeZoneKey, customDnsKey, flowControlKey, nginxRulesKey } from "#kube/contracts/settings.ts";
 import { volumeTrashKey, volumeTrashOfNewClusters } from "#kube/contracts/volume-trash.ts";
-
-const enabledAddons = [
-  "eviction",
-  "image-collection",
-  "image-sharing",
-  "loadbalancer",
-  "rebalance",
-  "storage",
-];
 
 /**
  * Must be called before the kubelet starts. After a crash before that point, the next start repeats every write. If a
@@ -48,5 +40,5 @@ export async function applyNewClusterDefaults(
   await writeSetting(client, customDnsKey, "on");
   // The zone is stored, so that schedules do not shift when a node in another zone becomes the leader.
   await writeSetting(client, cronJobTimeZoneKey, hostTimeZone());
-  await updateEnabledAddons(client, (enabled) => new Set([...enabled, ...enabledAddons]));
+  await updateEnabledAddons(client, (enabled) => new Set([...enabled, ...defaultAddons]));
 }

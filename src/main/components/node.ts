@@ -34,8 +34,6 @@ import {
 } from "./metrics.ts";
 import { isReservedPort, ownPortsOf } from "./own-ports.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
-import { startIngressOnDemand } from "#ingress/node/on-demand.ts";
-import { startRegistryAccessOnDemand } from "#addons/registry/on-demand.ts";
 import { nodeStorage } from "#storage/local/node/on-demand.ts";
 import { volumeStreams } from "#storage/backup/on-demand.ts";
 import type { ApiClient } from "#kube/client/types.ts";
@@ -48,6 +46,7 @@ import { startBalancerOnDemand } from "#network/load-balancer/on-demand.ts";
 import type { Agent } from "#node/kubelet/agent.ts";
 import type { Containerd } from "#node/kubelet/containerd.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
+import { addonParts } from "../addons.ts";
 import type { NodeContext } from "./context.ts";
 
 export interface NodeComponentsOptions extends NodeContext {
@@ -92,7 +91,7 @@ interface ComponentContext extends NodeComponentsOptions {
 
 /** Rejects if containerd or the kubelet fails to start. The network and DNS converge in the background. */
 export async function startNodeComponents(options: NodeComponentsOptions): Promise<NodeComponents> {
-  const { identity, system, machines: reachability, lifecycle, logger } = options;
+  const { identity, system, lifecycle, logger } = options;
   const { settings } = identity;
   const paths = nodePaths(options.dataDir);
   if (settings.cni === "none") installStandardPlugins(paths.lentPlugins);
@@ -122,17 +121,9 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
     () => kubelet.sandboxProbe.start({ hostNetwork: settings.cni === "none" }),
     (error: unknown) => kubelet.sandboxProbe.reportNetworkFailure(String(error)),
   );
-  const { transport } = system;
-  const ingress = {
-    nodeName: identity.name,
-    dir: paths.ingress,
-    client,
-    transport,
-    avoidedAddresses: reachability,
-    logger,
-  };
-  networking.add("ingress proxy", startIngressOnDemand(ingress, kubelet.services));
-  networking.add("registry access", startRegistryAccessOnDemand(node, kubelet.services, network));
+  const podNode = { ...node, transport: system.transport, services: kubelet.services, network };
+  for (const [name, parts] of Object.entries(addonParts))
+    if (parts.onNode) networking.add(`${name} add-on`, await parts.onNode(podNode));
   const isReserved = (port: number, isUdp: boolean) => isReservedPort(identity, port, isUdp);
   lifecycle.add(
     "load balancer",

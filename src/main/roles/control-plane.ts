@@ -113,7 +113,7 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const etcdApi = lifecycle.add("etcd API", await startNodeEtcdApi({ ...node, secrets: api.secrets }));
   // Earlier in startup, only administrators can read the status. This route lets RBAC grant it to dashboard users.
   api.server.addRoute({ prefix: "/trivet/v1/status", authorize: true, handler: api.adminManagement });
-  const addons = lifecycle.add("add-ons", startAddons(node, api, client));
+  const addons = lifecycle.add("add-ons", await startAddons(node, api, client));
   // Close the port before stopping the add-ons, or their resources would briefly return NotFound.
   lifecycle.add("API port", { close: api.drain });
   return { client, addons, backups, etcdApi };

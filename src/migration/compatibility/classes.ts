@@ -12,11 +12,7 @@ import { create, find, list, on, remove } from "#control-plane/controllers/contr
 import type { Controller, Plan } from "#control-plane/controllers/controller.ts";
 import { configMaps, storageClasses } from "#control-plane/controllers/kubernetes.ts";
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
-import {
-  compatibilityAddonName,
-  compatibilityClasses,
-  compatibilityLabel,
-} from "#kube/contracts/compatibility-classes.ts";
+import { compatibilityClasses, compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
 import type { ClassKind } from "#kube/contracts/compatibility-classes.ts";
 import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
 
@@ -33,7 +29,7 @@ const resources: Record<ClassKind, Resource> = {
 
 /** The key is a kind. Its progress is an annotation on the ConfigMap of the add-ons, so a new leader can continue. */
 export const compatibilityClassController: Controller = {
-  name: compatibilityAddonName,
+  name: "compatibility-classes",
   triggers: [on(configMaps, () => Object.keys(resources), isAddonsConfigChange)],
   writes: [configMaps, ...Object.values(resources)],
   concurrency: "serial",
@@ -44,7 +40,7 @@ export const compatibilityClassController: Controller = {
     const annotation = `trivet.dev/compatibility-${resources[kind].plural}`;
     const progress = state.metadata.annotations?.[annotation];
     const isWanted =
-      isAddonEnabled(view, compatibilityAddonName) &&
+      isAddonEnabled(view, "compatibility-classes") &&
       isAddonEnabled(view, compatibilityClasses[kind].servedBy);
     if (progress === (isWanted ? "created" : undefined)) return;
     const changing = yield* updateMetadata(configMaps, state, { annotations: { [annotation]: "changing" } });

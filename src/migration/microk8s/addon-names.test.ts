@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { builtInAddons } from "#ops/config/entries.ts";
+import { isBuiltInAddon } from "#kube/contracts/addons.ts";
 import { equivalents, translateAddons } from "./addon-names.ts";
 
 const translate = (verb: "enable" | "disable", line: string, ...options: string[]) =>
@@ -8,7 +8,7 @@ const translate = (verb: "enable" | "disable", line: string, ...options: string[
 
 test("every equivalent is a built-in add-on", () => {
   for (const { addons } of equivalents.values())
-    for (const name of addons) assert.ok(builtInAddons.includes(name), name);
+    for (const name of addons) assert.ok(isBuiltInAddon(name), name);
 });
 
 test("Trivet's own names, charts and paths are left alone", () => {

@@ -1,12 +1,12 @@
 /** Translates MicroK8s' add-on names and arguments, `[REPOSITORY/]NAME[:ARGUMENT]`, into Trivet's. Pure. */
 import { isIP } from "node:net";
-import { compatibilityAddonName as classes } from "#kube/contracts/compatibility-classes.ts";
+import type { AddonName } from "#kube/contracts/addons.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 
 interface Equivalent {
   description: string;
   /** Trivet's add-ons; none if the feature is always on. Others may need all but the first, so only it is disabled. */
-  addons: readonly string[];
+  addons: readonly AddonName[];
   /** Returns undefined for an argument that has no equivalent. */
   parse?(argument: string): AddonSettings | undefined;
 }
@@ -21,12 +21,12 @@ interface AddonSettings {
 
 export interface AddonRequest extends AddonSettings {
   name: string;
-  addons: readonly string[];
+  addons: readonly AddonName[];
 }
 
 const storage: Equivalent = {
   description: "Local volumes, in the class microk8s-hostpath",
-  addons: ["storage", classes],
+  addons: ["storage", "compatibility-classes"],
 };
 const helm: Equivalent = { description: "Helm, downloaded on first use", addons: [] };
 
@@ -40,7 +40,7 @@ export const equivalents: ReadonlyMap<string, Equivalent> = new Map(
     "hostpath-storage": storage,
     ingress: {
       description: "Ingress, in the classes public and nginx",
-      addons: ["ingress", classes],
+      addons: ["ingress", "compatibility-classes"],
       parse: parseCertificate,
     },
     metallb: {

@@ -4,6 +4,7 @@
  */
 import { existsSync, mkdirSync, renameSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
+import { addonDirectories } from "#kube/contracts/addons.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import { flushPathSync } from "#lib/host/flush.ts";
@@ -47,17 +48,15 @@ const clusterEntries = [
   "applied-config.json",
   "backup-destination.json",
   "cni",
-  "dashboard",
   "etcd",
-  "ingress",
   "kubeconfig",
   "kubeconfig-local",
   "peers.json",
-  "registry",
   "restored",
   "shared-images",
   "undo",
   "wireguard.json",
+  ...addonDirectories,
 ];
 
 /** If the cluster rejects the node, the node returns to its own cluster. */

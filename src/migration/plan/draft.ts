@@ -1,4 +1,5 @@
 /** The plan while it is being built, with the queries that the planner's passes share. */
+import type { AddonName } from "#kube/contracts/addons.ts";
 import { copyOf } from "#kube/kinds/equality.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { PodSpec } from "#kube/kinds/types/core-v1.d.ts";
@@ -135,7 +136,7 @@ export class Draft {
     this.plan.lostProtections.push(...objects.map(objectNameOf));
   }
 
-  enable(addon: string): void {
+  enable(addon: AddonName): void {
     const { addons } = this.plan.settings;
     if (!addons.includes(addon)) addons.push(addon);
   }

@@ -1,5 +1,5 @@
 /** Moves the address of the distribution's ingress controller to Trivet's, and reports what depends on its Services. */
-import { addonName, ingressMetadata } from "#ingress/names.ts";
+import { ingressMetadata } from "#ingress/names.ts";
 import { requestedIpsAnnotation } from "#kube/contracts/load-balancing.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -67,7 +67,7 @@ function canTakeOver(draft: Draft, addresses: string): boolean {
     | Service
     | undefined;
   return (
-    draft.plan.settings.addons.includes(addonName) &&
+    draft.plan.settings.addons.includes("ingress") &&
     draft.plan.settings.ingressAddresses === undefined &&
     ((live?.spec?.type ?? "ClusterIP") === "ClusterIP" ||
       live?.metadata.annotations?.[requestedIpsAnnotation] === addresses) &&

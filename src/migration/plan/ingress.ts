@@ -1,5 +1,5 @@
 /** Enables Trivet's ingress controller in place of the distribution's, and reports the settings that it lacks. */
-import { addonName, className } from "#ingress/names.ts";
+import { className } from "#ingress/names.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { defaultIngressClass } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
@@ -24,7 +24,7 @@ export function checkIngress(draft: Draft): void {
       !draft.copyOf(each),
   );
   const adopted = adoptIngresses(draft, controllers);
-  if (adopted.length > 0) draft.enable(addonName);
+  if (adopted.length > 0) draft.enable("ingress");
   translateNginxSettings(draft, adopted);
   translateTraefik(draft, controllers.some((each) => nameOf(each) === "traefik") ? adopted : []);
   previewRoutes(draft, adopted);
@@ -158,7 +158,7 @@ function checkGateways(draft: Draft): void {
         `the class ${spec.gatewayClassName} becomes ${className}; clients connect to the listeners' own ports`,
       );
       spec.gatewayClassName = className;
-      draft.enable(addonName);
+      draft.enable("ingress");
     }
     if (
       spec.parentRefs?.some(({ namespace = object.metadata.namespace, name }) =>
@@ -170,7 +170,7 @@ function checkGateways(draft: Draft): void {
         "These routes attach to the distribution's Gateway, which is left behind.",
         `Create a Gateway with the same name and the class ${className}.`,
       );
-      draft.enable(addonName);
+      draft.enable("ingress");
     }
   }
 }

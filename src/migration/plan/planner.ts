@@ -1,5 +1,4 @@
 /** Plans a migration from snapshots of both clusters. Each pass translates or checks one subject. */
-import { compatibilityAddonName } from "#kube/contracts/compatibility-classes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { checkAccess } from "./access.ts";
 import { findUnservedObjects, translateApis } from "./apis.ts";
@@ -62,7 +61,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
     if (reason === undefined) draft.addCopy(object);
     else draft.plan.leftBehind.push({ ...objectNameOf(object), reason });
   }
-  draft.enable(compatibilityAddonName);
+  draft.enable("compatibility-classes");
   checkAccess(draft, enforcesRbac);
   translateApis(draft);
   translateWorkloads(draft);

@@ -7,7 +7,6 @@ import { hostnameLabel } from "#storage/local/plan/nodes.ts";
 import { provisionedByAnnotation, selectedNodeAnnotation } from "#storage/local/plan/objects.ts";
 import { formatVolumeSize, volumeSize } from "#storage/local/plan/placement.ts";
 import { getOwn } from "#lib/base/json.ts";
-import { storageAddonName } from "#kube/contracts/settings.ts";
 import { selectsNode } from "#kube/kinds/core/node-selector.ts";
 import { claimOfVolume, podSpecOf } from "#kube/kinds/core/pod-references.ts";
 import { specifiesStorageClass } from "#kube/kinds/default-class.ts";
@@ -63,7 +62,7 @@ export function findUncopiedData(draft: Draft, candidates: readonly KubeObject[]
 export function translateVolumes(draft: Draft, facts: VolumeFacts): void {
   for (const copy of draft.copies("StorageClass.storage.k8s.io")) translateClass(copy);
   for (const claim of draft.objects("PersistentVolumeClaim")) {
-    draft.enable(storageAddonName);
+    draft.enable("storage");
     removeBinding(claim);
     const spec = specOf<PersistentVolumeClaimSpec>(claim);
     // Admission would assign the default class, which the volume does not have.

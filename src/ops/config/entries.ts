@@ -1,5 +1,6 @@
 /** Parsers and schemas for the config.yaml settings that map names to entries: registries, runtimes and add-ons. */
 import { existsSync } from "node:fs";
+import { addonNames, isBuiltInAddon } from "#kube/contracts/addons.ts";
 import { didYouMean } from "#kube/config-file/did-you-mean.ts";
 import { checked, list, map, matching, orText, record, scalar } from "#kube/config-file/shapes.ts";
 import * as value from "./values.ts";
@@ -44,31 +45,15 @@ const runtimeFields = record({
   },
 });
 
-export const builtInAddons = [
-  "compatibility-classes",
-  "dashboard",
-  "eviction",
-  "fencing",
-  "image-collection",
-  "image-sharing",
-  "ingress",
-  "loadbalancer",
-  "metrics",
-  "rebalance",
-  "registry",
-  "replicated-storage",
-  "storage",
-];
-
-const addonName = checked({ ...value.text, schema: { enum: builtInAddons } }, (name) =>
-  builtInAddons.includes(name)
+const addonName = checked({ ...value.text, schema: { enum: addonNames } }, (name) =>
+  isBuiltInAddon(name)
     ? undefined
-    : `names "${name}", which is not a built-in add-on${didYouMean(name, builtInAddons)}`,
+    : `names "${name}", which is not a built-in add-on${didYouMean(name, addonNames)}`,
 );
 
 const customName = checked(
   matching('a name of lower-case letters, digits and "-"', /^[a-z0-9]([-a-z0-9]{0,51}[a-z0-9])?$/),
-  (name) => (builtInAddons.includes(name) ? "is the name of a built-in add-on: choose another" : undefined),
+  (name) => (isBuiltInAddon(name) ? "is the name of a built-in add-on: choose another" : undefined),
 );
 
 /** Makes paths absolute. "a/b" is a directory if it exists, and otherwise the chart "b" in the Helm repository "a". */

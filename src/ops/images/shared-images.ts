@@ -16,7 +16,6 @@ import { StatusError } from "#lib/base/errors.ts";
 import {
   beingCopied,
   catalogueSchema,
-  imageSharingAddonName,
   imageDistributionSchema,
   notReported,
 } from "#kube/contracts/shared-images.ts";
@@ -52,7 +51,7 @@ const distributionSchema = v.object({
   readyNodes: v.array(v.string()),
 });
 
-const disabledMessage = `image sharing is disabled: run "trivet enable ${imageSharingAddonName}"`;
+const disabledMessage = 'image sharing is disabled: run "trivet enable image-sharing"';
 const requestTimeoutMs = 14_000;
 /** How long an import waits for the Ready nodes to report their copies. Copying continues afterwards. */
 const copyTimeoutMs = 60_000;

@@ -5,6 +5,7 @@
 import { existsSync, lstatSync, mkdirSync, readdirSync, realpathSync, rmSync, statSync } from "node:fs";
 import { rmdir, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { addonDirectories } from "#kube/contracts/addons.ts";
 import { isBackupEntry } from "#ops/backup/names.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
@@ -26,10 +27,8 @@ const nodeEntries = new Set([
   "balancing",
   "cni",
   "containerd",
-  "dashboard",
   "etcd",
   "fencing",
-  "ingress",
   "join-claim",
   "kubeconfig",
   "kubeconfig-local",
@@ -39,7 +38,6 @@ const nodeEntries = new Set([
   "peers.json",
   "pki",
   "pod-logs",
-  "registry",
   "release",
   "releases",
   "replica",
@@ -57,6 +55,7 @@ const nodeEntries = new Set([
   "undo",
   "w.sock",
   "wireguard.json",
+  ...addonDirectories,
 ]);
 const numberedEntry = /^((setup|migrate)-\d+\.pid|before-(restore|join|leave)-\d{8}T\d{6}Z)$/;
 

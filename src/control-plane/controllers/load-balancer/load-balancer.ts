@@ -45,7 +45,7 @@ export const loadBalancerController: Controller = {
 };
 
 function* plan(view: View, _key: string, nowMs: number): Plan {
-  const isEnabled = isAddonEnabled(view, balancing.balancerAddonName);
+  const isEnabled = isAddonEnabled(view, "loadbalancer");
   const allServices = view.list(services);
   const managed = new Set(isEnabled ? allServices.filter(isManaged).toSorted(byAge) : []);
   const requests = new Map([...managed].map((service) => [service, requestOf(service)]));

@@ -1,13 +1,8 @@
 /** Decides whether eviction and image garbage collection are enabled, by an add-on or by the node's own settings. */
+import type { AddonName } from "#kube/contracts/addons.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { StatusError } from "#lib/base/errors.ts";
-import {
-  addonsName,
-  addonsNamespace,
-  enabledValue,
-  evictionAddonName,
-  imageCollectionAddonName,
-} from "#kube/contracts/settings.ts";
+import { addonsName, addonsNamespace, enabledValue } from "#kube/contracts/settings.ts";
 import type { AgentContext } from "../context.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 import { configMaps } from "../types.ts";
@@ -26,15 +21,13 @@ export class Switches {
 
   get evicts(): boolean {
     const { evictionHard, evictionSoft } = this.#context.settings.current;
-    return (
-      this.#isAddonEnabled(evictionAddonName) || Object.keys({ ...evictionHard, ...evictionSoft }).length > 0
-    );
+    return this.#isAddonEnabled("eviction") || Object.keys({ ...evictionHard, ...evictionSoft }).length > 0;
   }
 
   get collectsImages(): boolean {
     const { imageMaximumGCAge, imageGCHighThresholdPercent } = this.#context.settings.current;
     return (
-      this.#isAddonEnabled(imageCollectionAddonName) ||
+      this.#isAddonEnabled("image-collection") ||
       imageMaximumGCAge > 0 ||
       imageGCHighThresholdPercent !== defaultSettings.imageGCHighThresholdPercent
     );
@@ -53,7 +46,7 @@ export class Switches {
     return this;
   }
 
-  #isAddonEnabled(addon: string): boolean {
+  #isAddonEnabled(addon: AddonName): boolean {
     return this.#addons?.[addon] === enabledValue;
   }
 }

@@ -32,7 +32,6 @@ import type {
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
-import { storageAddonName } from "#kube/contracts/settings.ts";
 import { driverName } from "./calls.ts";
 import { callNode, backoff, hostnameLabel, hostnameOf, nodeChanged, retryWithBackoff } from "./nodes.ts";
 import { handleOf, localClassOf, requestedBytes, selectedNodeAnnotation, unboundClaims } from "./objects.ts";
@@ -75,7 +74,7 @@ export const capacityController: Controller = {
     const node = view.get(nodes, undefined, name);
     // The garbage collector deletes the capacities of a deleted node.
     if (node === undefined) return;
-    const classes = isAddonEnabled(view, storageAddonName)
+    const classes = isAddonEnabled(view, "storage")
       ? view.list(storageClasses).filter(({ provisioner }) => provisioner === driverName)
       : [];
     const published = capacitiesOf(view, node);

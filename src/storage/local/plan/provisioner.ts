@@ -30,7 +30,6 @@ import type {
 } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { claimKeysOfPod } from "#control-plane/controllers/pod.ts";
-import { storageAddonName } from "#kube/contracts/settings.ts";
 import { allowsManyNodes, replicatedStorageAddonName } from "#kube/kinds/storage/replicated-volume.ts";
 import { publishedCapacity } from "./capacity.ts";
 import { driverName } from "./calls.ts";
@@ -206,8 +205,7 @@ function placementFor(
   claim: PersistentVolumeClaim,
   { parameters }: StorageClass,
 ): Placement | string {
-  if (!isAddonEnabled(view, storageAddonName))
-    return `the add-on is disabled: run "trivet enable ${storageAddonName}"`;
+  if (!isAddonEnabled(view, "storage")) return 'the add-on is disabled: run "trivet enable storage"';
   if (parameters?.["replicas"] === "2" && !isAddonEnabled(view, replicatedStorageAddonName))
     return `the add-on is disabled: run "trivet enable ${replicatedStorageAddonName}"`;
   if (parameters?.["replicas"] === "2" && claim.spec.volumeMode === "Block" && allowsManyNodes(claim.spec))

@@ -23,7 +23,6 @@ import {
 import type { CsiDriver, Resource, StorageClass } from "#control-plane/controllers/kubernetes.ts";
 import { isDefaultStorageClass } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { storageAddonName } from "#kube/contracts/settings.ts";
 import { driverName } from "./calls.ts";
 import { backoff } from "./nodes.ts";
 import { handleOf, updateMetadata } from "./objects.ts";
@@ -48,7 +47,7 @@ export const localClassFields = {
   allowVolumeExpansion: true,
 } as const;
 
-const singletonKey = (): string[] => [storageAddonName];
+const singletonKey = (): string[] => ["storage"];
 
 export const setupController: Controller = {
   name: "local-storage-setup",
@@ -63,7 +62,7 @@ export const setupController: Controller = {
   *plan(view) {
     const driver = view.get(csiDrivers, undefined, driverName);
     const isSetUp = driver?.metadata.annotations?.[setUpAnnotation] !== undefined;
-    if (isAddonEnabled(view, storageAddonName)) {
+    if (isAddonEnabled(view, "storage")) {
       if (!isSetUp) yield* setUp(view, driver);
       yield* reconcileDefaultClass(view);
     } else if (driver !== undefined) {

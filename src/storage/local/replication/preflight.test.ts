@@ -18,7 +18,7 @@ async function enable(errors: Record<string, string>): Promise<string> {
   };
   const addon = replicatedStorageAddon(client as unknown as ApiClient);
   await addon.prepare?.();
-  return addon.nextSteps("").join("\n");
+  return addon.nextSteps!("").join("\n");
 }
 
 test("enabling waits for slow nodes, names those without DRBD, and needs two with it", async () => {

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { addonParts } from "#main/addons.ts";
 import { portsAnnotation } from "#ingress/names.ts";
 import type { Client } from "#kube/client/types.ts";
 import { fencingCondition, fencingTaint } from "#kube/contracts/fencing.ts";
@@ -32,7 +33,11 @@ function watchAddon(name: string, cluster: { nodes: Node[]; pods: Pod[] }) {
     sentPods.push(...items.map(({ metadata }) => metadata.name!));
     return { items } as never;
   };
-  const find = createObstacleFinder({ list } as Client, [name]);
+  const find = createObstacleFinder(
+    { addonCheck: async (each) => addonParts[each]?.check?.() },
+    { list } as Client,
+    [name],
+  );
   const addons = [{ name, description: "", enabled: true, running: true, trouble: "" }];
   return { sentPods, poll: async () => (await find(addons)).map(({ kind, cause }) => `${kind}: ${cause}`) };
 }

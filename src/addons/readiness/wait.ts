@@ -5,13 +5,14 @@ import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { createObstacleFinder } from "./obstacles.ts";
-import type { Obstacle } from "./obstacles.ts";
+import type { AddonChecks, Obstacle } from "./obstacles.ts";
 
 /** Long enough for a node's next attempt, in case the user has just removed the cause. */
 const gracePeriodMs = 7_000;
 
 /** Returns the obstacles that remain after the timeout, or once a fault has persisted. Reports slow steps. */
 export async function waitForAddons(
+  context: AddonChecks,
   dataDir: string,
   names: readonly string[],
   { timeoutMs, report }: { timeoutMs: number; report?: (line: string) => void },
@@ -20,7 +21,7 @@ export async function waitForAddons(
   const reported = new Set<string>();
   let obstacles: Obstacle[] = [];
   await withAdminClient(dataDir, (client) => {
-    const findObstacles = createObstacleFinder(client, names);
+    const findObstacles = createObstacleFinder(context, client, names);
     return waitUntil(
       async () => {
         obstacles = await findObstacles(await listAddons(dataDir));
@@ -49,9 +50,9 @@ export async function waitForAddons(
   return obstacles;
 }
 
-export async function addonProblems(dataDir: string): Promise<(Problem | Note)[]> {
+export async function addonProblems(context: AddonChecks, dataDir: string): Promise<(Problem | Note)[]> {
   const enabled = (await listAddons(dataDir)).filter((each) => each.enabled).map(({ name }) => name);
-  return (await waitForAddons(dataDir, enabled, { timeoutMs: gracePeriodMs })).map(
+  return (await waitForAddons(context, dataDir, enabled, { timeoutMs: gracePeriodMs })).map(
     ({ addon, cause, kind }): Problem | Note =>
       kind === "note"
         ? {

@@ -1,0 +1,62 @@
+/** The readiness checks that need only the Kubernetes API or a port. */
+import { isPortOpen } from "#lib/host/port-check.ts";
+import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
+import { registryHost, registryPort } from "#kube/contracts/registry.ts";
+import { fencingNotReported, unfencedNodes } from "#kube/contracts/fencing.ts";
+import { fault, nameOf, waitingFor } from "./check.ts";
+import type { Cluster, Finding } from "./check.ts";
+
+const classResources = {
+  StorageClass: { group: "storage.k8s.io", version: "v1", plural: "storageclasses" },
+  IngressClass: { group: "networking.k8s.io", version: "v1", plural: "ingressclasses" },
+};
+
+export async function checkMetrics({ client, nodes }: Cluster): Promise<Finding[]> {
+  const { items } = await client.list({ group: "metrics.k8s.io", version: "v1beta1", plural: "nodes" });
+  const measured = new Set(items.map(nameOf));
+  return waitingFor(
+    "a response from the kubelet port of",
+    nodes.map(nameOf).filter((name) => !measured.has(name)),
+  );
+}
+
+export async function checkRegistry(): Promise<Finding[]> {
+  return (await isPortOpen("127.0.0.1", registryPort)) ? [] : waitingFor("the server at", [registryHost]);
+}
+
+export function checkFencing({ nodes }: Cluster): Finding[] {
+  return unfencedNodes(nodes).flatMap(({ node, reason, message }) =>
+    reason === fencingNotReported
+      ? waitingFor("the watchdog of", [node])
+      : fault(`node ${node} cannot be fenced: ${message}`),
+  );
+}
+
+export async function checkReplication(cluster: Cluster): Promise<Finding[]> {
+  return [...checkFencing(cluster), ...(await checkClasses(cluster, "StorageClass", ["replicated"]))];
+}
+
+export async function checkCompatibilityClasses(cluster: Cluster): Promise<Finding[]> {
+  const findings: Finding[] = [];
+  for (const kind of ["StorageClass", "IngressClass"] as const) {
+    const { servedBy, names } = compatibilityClasses[kind];
+    if (cluster.isEnabled(servedBy)) findings.push(...(await checkClasses(cluster, kind, names)));
+  }
+  return findings;
+}
+
+export function checkStorage(cluster: Cluster): Promise<Finding[]> {
+  return checkClasses(cluster, "StorageClass", ["local"]);
+}
+
+/** The leader creates a class a moment after its add-on is enabled, unless an administrator has deleted it. */
+async function checkClasses(
+  { client }: Cluster,
+  kind: keyof typeof classResources,
+  names: readonly string[],
+): Promise<Finding[]> {
+  const existing = (await client.list(classResources[kind])).items.map(nameOf);
+  return names
+    .filter((name) => !existing.includes(name))
+    .map((name) => ({ cause: `${kind} "${name}" does not exist`, kind: "note" }));
+}

@@ -1,0 +1,43 @@
+/** Runs the readiness checks of enabled add-ons. */
+import type { Client } from "#kube/client/types.ts";
+import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
+import type { Node } from "#kube/kinds/types/core-v1.d.ts";
+import type { ListedAddon } from "#ops/admin-client/addons.ts";
+import { type AddonName, isBuiltInAddon } from "#kube/contracts/addons.ts";
+import { fault } from "./check.ts";
+import type { AddonCheck, Cluster, Finding } from "./check.ts";
+
+export interface Obstacle extends Finding {
+  addon: string;
+}
+
+export interface AddonChecks {
+  /** Creates the add-on's check, if it has one. */
+  addonCheck(name: AddonName): Promise<AddonCheck | undefined>;
+}
+
+/** Returns a function that checks the enabled add-ons among `names`. Its argument is the local node's list. */
+export function createObstacleFinder(
+  context: AddonChecks,
+  client: Client,
+  names: readonly string[],
+): (addons: readonly ListedAddon[]) => Promise<Obstacle[]> {
+  const checks = new Map<string, Promise<AddonCheck | undefined>>(
+    names.filter(isBuiltInAddon).map((name) => [name, context.addonCheck(name)]),
+  );
+  return async (addons) => {
+    const { items } = await client.list<Node>({ group: "", version: "v1", plural: "nodes" });
+    const cluster: Cluster = {
+      client,
+      nodes: items.filter(isReadyTrivetNode),
+      isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
+    };
+    const obstacles: Obstacle[] = [];
+    for (const { name, trouble } of addons.filter((each) => each.enabled && names.includes(each.name))) {
+      const check = await checks.get(name);
+      const findings = trouble ? [fault(trouble)] : ((await check?.(cluster)) ?? []);
+      obstacles.push(...findings.map((each) => ({ addon: name, ...each })));
+    }
+    return obstacles;
+  };
+}
