@@ -130,7 +130,7 @@ async function run(name: string, args: string[]): Promise<number | null> {
     return 1;
   }
   // Download first, because the test host has no external network.
-  if (name === "install") await import("../scripts/install-clean-roots.ts");
+  if (name === "install") await import("../e2e/setup/install-clean-roots.ts");
   return runOnTestHost([process.execPath, ...args]);
 }
 

@@ -94,11 +94,15 @@ function install(tier: Tier, files: readonly string[]): boolean {
   const commands: string[][] = [];
   const platforms = files.filter((file) => /platforms\/[^/]*\.slow\.ts$/.test(file));
   if (platforms.length < files.length)
-    commands.push([process.execPath, `${import.meta.dirname}/install-test-packages.ts`, tier]);
+    commands.push([process.execPath, `${import.meta.dirname}/../e2e/setup/install-test-packages.ts`, tier]);
   if (platforms.length > 0)
-    commands.push([process.execPath, `${import.meta.dirname}/install-platforms.ts`, ...platforms]);
+    commands.push([
+      process.execPath,
+      `${import.meta.dirname}/../e2e/setup/install-platforms.ts`,
+      ...platforms,
+    ]);
   if (files.some((file) => /packages\/.*\.slow\.ts$/.test(file)))
-    commands.push([process.execPath, `${import.meta.dirname}/install-clean-roots.ts`]);
+    commands.push([process.execPath, `${import.meta.dirname}/../e2e/setup/install-clean-roots.ts`]);
   return runLocally(commands) === 0;
 }
 

@@ -53,7 +53,7 @@ export async function checkOut(commit: string, directory: string): Promise<strin
   const installed = join(packagesOf(commit), "node_modules");
   assert.ok(
     existsSync(installed),
-    `the packages of ${commit} are missing: run "node scripts/install-test-packages.ts"`,
+    `the packages of ${commit} are missing: run "node e2e/setup/install-test-packages.ts"`,
   );
   await extract(commit, directory, "trivet", "package.json", "src");
   mkdirSync(join(directory, "node_modules"));

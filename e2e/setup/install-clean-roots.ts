@@ -5,7 +5,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
-import { arm64Glibc, installedSystem, systems } from "../e2e/install/packages/systems.ts";
+import { arm64Glibc, installedSystem, systems } from "../install/packages/systems.ts";
 
 if (process.getuid?.() !== 0) {
   console.error("preparing the clean root file systems needs root; run this command with sudo");
@@ -25,4 +25,6 @@ for (const system of systems) {
   console.log(`preparing the root file system for ${system} ...`);
   await installedSystem(system);
 }
-execFileSync(process.execPath, [`${import.meta.dirname}/package.ts`, "--fetch"], { stdio: "inherit" });
+execFileSync(process.execPath, [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch"], {
+  stdio: "inherit",
+});

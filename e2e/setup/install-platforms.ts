@@ -1,7 +1,7 @@
 /**
  * Downloads and builds what the given files of `npm run test:slow platforms` need, because they run without network.
  *
- *   node scripts/install-platforms.ts FILE ...
+ *   node e2e/setup/install-platforms.ts FILE ...
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -10,9 +10,9 @@ import { findExecutable } from "#lib/host/paths.ts";
 import { installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
 import type { Architecture } from "#release/manifest.ts";
-import { Machine } from "../e2e/install/machines/machine.ts";
-import { installedSystem } from "../e2e/install/packages/systems.ts";
-import { ownArchitecture } from "../e2e/install/packages/test-package.ts";
+import { Machine } from "../install/machines/machine.ts";
+import { installedSystem } from "../install/packages/systems.ts";
+import { ownArchitecture } from "../install/packages/test-package.ts";
 
 const preparations: Record<string, () => Promise<unknown>> = {
   "debian-12": () => installedSystem("debian-12"),
@@ -54,6 +54,6 @@ async function installMissing(packages: Record<string, string>): Promise<void> {
 }
 
 function fetchBundledPrograms(architecture: Architecture): void {
-  const args = [`${import.meta.dirname}/package.ts`, "--fetch", "--arch", architecture];
+  const args = [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch", "--arch", architecture];
   execFileSync(process.execPath, args, { stdio: "inherit" });
 }

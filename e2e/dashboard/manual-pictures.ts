@@ -1,13 +1,13 @@
 /**
  * Takes the README's two dashboard screenshots, in a four-node lab where one node loses power. Needs root and Chromium.
  *
- *   sudo node_modules/.bin/node scripts/dashboard-pictures.ts
+ *   sudo node_modules/.bin/node e2e/dashboard/manual-pictures.ts
  */
-import { launchBrowser, Visitor } from "../e2e/dashboard/browser.ts";
-import { deployment, namespace, podSpec, shopInLab, tokenOf } from "../e2e/dashboard/shop.ts";
-import { root } from "../e2e/harness/harness.ts";
-import { TestLab } from "../e2e/harness/lab.ts";
-import { runOnTestHost } from "./test-host.ts";
+import { launchBrowser, Visitor } from "./browser.ts";
+import { deployment, namespace, podSpec, shopInLab, tokenOf } from "./shop.ts";
+import { root } from "../harness/harness.ts";
+import { TestLab } from "../harness/lab.ts";
+import { runOnTestHost } from "../../scripts/test-host.ts";
 
 const testHostFlag = "--on-test-host";
 

@@ -2,7 +2,7 @@
  * Installs the programs that a test tier needs. Debian packages need root, and conda-forge's need micromamba; without
  * them, the tests that use those programs are skipped.
  *
- *   node scripts/install-test-packages.ts [smoke|e2e|slow]
+ *   node e2e/setup/install-test-packages.ts [smoke|e2e|slow]
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,8 +10,8 @@ import { mkdirSync } from "node:fs";
 import { downloadRegistryBinary, findRegistryBinary } from "#addons/registry/binary.ts";
 import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
-import { hasPythonClient } from "../e2e/harness/harness.ts";
-import { installEarlierDependencies } from "../e2e/ops/upgrade/releases.ts";
+import { hasPythonClient } from "../harness/harness.ts";
+import { installEarlierDependencies } from "../ops/upgrade/releases.ts";
 import {
   actionlint,
   clients,
@@ -21,14 +21,14 @@ import {
   objectStorage,
   openssh,
   postgresPrograms,
-} from "./test-programs/clients.ts";
-import { installedSystem } from "../e2e/install/packages/systems.ts";
-import { downloadContainerd2, ociRuntimes } from "./test-programs/newer-runtimes.ts";
-import { downloadIngressPrograms, hasIngressPrograms } from "./test-programs/ingress.ts";
-import { canUseConda } from "./test-programs/conda.ts";
-import type { CondaEnvironment } from "./test-programs/conda.ts";
-import { registryCache } from "./test-programs/registry.ts";
-import { upstreamPrograms } from "./upstream.ts";
+} from "../../scripts/test-programs/clients.ts";
+import { installedSystem } from "../install/packages/systems.ts";
+import { downloadContainerd2, ociRuntimes } from "../../scripts/test-programs/newer-runtimes.ts";
+import { downloadIngressPrograms, hasIngressPrograms } from "../../scripts/test-programs/ingress.ts";
+import { canUseConda } from "../../scripts/test-programs/conda.ts";
+import type { CondaEnvironment } from "../../scripts/test-programs/conda.ts";
+import { registryCache } from "../../scripts/test-programs/registry.ts";
+import { upstreamPrograms } from "../../scripts/upstream.ts";
 
 const tier = process.argv[2] ?? "e2e";
 
@@ -95,7 +95,9 @@ async function installFromDebian(): Promise<void> {
   console.log("fetching the binaries that Trivet's packages bundle ...");
   const fetch = ["--fetch", "--arch", process.arch === "x64" ? "amd64" : process.arch];
   await once(
-    spawn(process.execPath, [`${import.meta.dirname}/package.ts`, ...fetch], { stdio: "inherit" }),
+    spawn(process.execPath, [`${import.meta.dirname}/../../scripts/package.ts`, ...fetch], {
+      stdio: "inherit",
+    }),
     "exit",
   );
 }
