@@ -78,6 +78,19 @@ export default defineConfig({
         "typescript/unbound-method": "off",
       },
     },
+    {
+      files: ["scripts/**"],
+      rules: {
+        "no-restricted-imports": [
+          "error",
+          {
+            patterns: [
+              { regex: "/(e2e|bench)/", message: "Tests and benchmarks import scripts, not the reverse." },
+            ],
+          },
+        ],
+      },
+    },
   ],
   ignorePatterns: ["node_modules", "src/kube/kinds/types"],
 });

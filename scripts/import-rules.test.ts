@@ -55,6 +55,7 @@ test("the linter finds a deliberate violation of each rule", async () => {
     "lib/http/eager": importing("createServer", "node:http"),
     "cli/builtin": ['process.getBuiltinModule("node:http");', "no-restricted-properties"],
     "cli/fetch": ["export const y = fetch;", "no-restricted-globals"],
+    "../scripts/upward": importing("x", "../e2e/harness/x.ts"),
     "main/a": ['import type { B } from "./b.ts";\nexport type A = B[];', "no-cycle"],
     "main/b": ['import type { A } from "./a.ts";\nexport type B = A[];', "no-cycle"],
     "main/floating": ["export async function f(): Promise<void> { f(); }", "no-floating-promises"],
@@ -72,10 +73,10 @@ test("the linter finds a deliberate violation of each rule", async () => {
   symlinkSync(join(root, "node_modules"), join(directory.path, "node_modules"));
   for (const [name, [text]] of Object.entries(violations))
     writeFileAtomicSync(join(directory.path, `src/${name}.ts`), text!);
-  const oxlint = [join(root, "node_modules/.bin/oxlint"), "--type-aware", "--format=unix", "src"];
+  const oxlint = [join(root, "node_modules/.bin/oxlint"), "--type-aware", "--format=unix", "src", "scripts"];
   const { stdout } = await execute(process.execPath, oxlint, { cwd: directory.path });
   for (const [name, [, rule]] of Object.entries(violations))
-    assert.match(stdout, new RegExp(`^src/${name}\\.ts:.*${rule}`, "m"));
+    assert.match(stdout, new RegExp(`^${join("src", name)}\\.ts:.*${rule}`, "m"));
 });
 
 test("pure code has no promises, clocks or randomness", () => {
