@@ -13,8 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { auditKey } from "#apiserver/audit/default-policy.ts";
-import { flowControlKey } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { canUseConda } from "../scripts/test-programs/conda.ts";
 import { startUpstream, upstreamPrograms } from "../scripts/upstream.ts";
 import type { Upstream } from "../scripts/upstream.ts";
@@ -52,7 +51,7 @@ async function measureOneNode(): Promise<void> {
   process.once("exit", () => server.remove());
   // The first start creates the cluster and its keys. Later starts reuse them.
   const firstStartMs = await server.start();
-  await server.enableSettings(auditKey, flowControlKey);
+  await server.enableSettings(clusterSettings.auditLog.key, clusterSettings.priorityAndFairness.key);
   const starts: number[] = [];
   for (let round = 0; round < (quick ? 1 : 5); round++) {
     await server.stop();

@@ -5,7 +5,7 @@
  *     npm run bench -- protection [--quick] [--rounds 15]
  */
 import { parseArgs } from "node:util";
-import { auditKey } from "#apiserver/audit/default-policy.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { ApiProcess } from "./api/server.ts";
 import { formatMedian, runAlternating } from "./api/alternating-rounds.ts";
 import { createOnlyWorkloads } from "./api/workloads.ts";
@@ -20,7 +20,7 @@ const size = { objects: 2000, rounds: Number(values.rounds ?? (values.quick ? 3 
 const servers = [new ApiProcess(), new ApiProcess()] as const;
 process.once("exit", () => servers.forEach((each) => each.remove()));
 await Promise.all(servers.map((each) => each.start()));
-await servers[0].enableSettings(auditKey);
+await servers[0].enableSettings(clusterSettings.auditLog.key);
 await servers[1].call({ method: "POST", path: "/trivet/v1/encryption/disable", body: "" });
 
 const targets = servers.map(({ credentials, pid }) => ({ credentials, pids: [pid] }));

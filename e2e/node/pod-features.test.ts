@@ -8,7 +8,8 @@ import { podNameLabel } from "#node/kubelet/cri/labels.ts";
 import { nodes, pods, runtimeClasses, secrets } from "#node/kubelet/types.ts";
 import type { Node, Pod } from "#node/kubelet/types.ts";
 import type { SettingsOverrides } from "#node/config/settings.ts";
-import { privateImagesKey, writeSetting } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { writeSetting } from "#kube/client/cluster-settings.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { missingContainers } from "../harness/containers.ts";
 import { waitFor } from "../harness/harness.ts";
@@ -217,7 +218,7 @@ describe("a node's pods", { skip: missingContainers }, () => {
     await runPod(node, "owner", { ...withPullPolicy("IfNotPresent"), imagePullSecrets });
     await runPod(node, "of-an-older-cluster", withPullPolicy("Never"));
 
-    await writeSetting(node.client, privateImagesKey, "on");
+    await writeSetting(node.client, clusterSettings.privateImages, true);
     const { id } = (await node.runtime.imageStatus(image))!;
     await Promise.all([
       runPod(node, "friend", { ...withPullPolicy("Never"), imagePullSecrets }),

@@ -4,8 +4,8 @@ import { resolve } from "node:path";
 import { test } from "node:test";
 import type { Command } from "commander";
 import { FatalError } from "#lib/base/errors.ts";
-import { parseVolumeTrash } from "#kube/contracts/volume-trash.ts";
-import { parseRetention } from "#ops/undo/journal/retention.ts";
+import { clusterSettings, retentionMs } from "#kube/contracts/cluster-settings.ts";
+import { parseValue } from "#kube/contracts/config-key.ts";
 import { settingKeys, settings } from "#ops/config/settings.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { examples, examplesOf } from "./manual/examples.ts";
@@ -41,9 +41,10 @@ function* durations(): Generator<[name: string, read: (text: string) => unknown]
         `${path} ${input.name()}`,
         (text) => {
           if (input.parseArg) return input.parseArg(text, undefined);
-          if (key === "volume-trash" || path === "volumes trash") return parseVolumeTrash(text);
+          if (key === "volume-trash" || path === "volumes trash")
+            return retentionMs(parseValue(clusterSettings.volumeTrash, text));
           assert.ok(key, `${path} ${usage} has no duration parser`);
-          if (key === "undo-history") return parseRetention(text) ?? assert.fail("takes another value");
+          if (key === "undo-history") return retentionMs(parseValue(clusterSettings.undoHistory, text));
           return parseFlagValue<unknown>(settings[key].shape, key, [text]);
         },
       ];

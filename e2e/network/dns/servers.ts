@@ -4,9 +4,10 @@ import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { createClient } from "#kube/client/client.ts";
 import { createFakeApi } from "#kube/client/fake-api.test-support.ts";
-import { customDnsKey, customDnsName, dnsSettingsName, settingsName } from "#kube/contracts/settings.ts";
+import { customDnsName, dnsSettingsName, settingsName } from "#kube/contracts/settings.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { listen } from "#network/dns/listener.ts";
 import type { MessageHandler } from "#network/dns/listener.ts";
@@ -38,7 +39,7 @@ export async function startTrivet(
     spec: { clusterIP: "127.9.0.100" },
   });
   const maps = {
-    [settingsName]: { [customDnsKey]: "on" },
+    [settingsName]: { [clusterSettings.customDns.key]: "on" },
     [dnsSettingsName]: settings,
     [customDnsName]: { ...custom, ...readiness },
   };

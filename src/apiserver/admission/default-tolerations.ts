@@ -3,26 +3,24 @@
  * toleration. The cluster's pod failover time shortens only the unreachable toleration. A node that reports itself not
  * ready is still alive, and usually so are its pods, for example while containerd restarts.
  */
-import {
-  podFailoverFromSettings,
-  unreachableTolerationSeconds,
-  upstreamTolerationSeconds,
-} from "#kube/contracts/pod-failover.ts";
-import { objectKey } from "#apiserver/registry/registry.ts";
+import { unreachableTolerationSeconds, upstreamTolerationSeconds } from "#kube/contracts/pod-failover.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
-import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { AdmissionPlugin } from "./admission.ts";
 import { isChangedPod, isNewPod } from "./pod-defaults.ts";
 import type { PodSpec } from "#kube/kinds/types/core-v1.d.ts";
 
 export function defaultTolerations(registry: ResourceRegistry): AdmissionPlugin {
-  const readSetting = settingReader(registry);
   return {
     name: "DefaultTolerationSeconds",
     admit(request) {
       if (!(isNewPod(request) || isChangedPod(request)) || request.object === undefined) return;
       const spec = (request.object["spec"] ??= {}) as PodSpec;
-      const seconds = unreachableTolerationSeconds(readSetting());
+      const seconds = unreachableTolerationSeconds(
+        valueIn(cachedSettings(registry), clusterSettings.podFailover),
+      );
       tolerate(spec, "node.kubernetes.io/not-ready", Math.max(seconds, upstreamTolerationSeconds));
       tolerate(spec, "node.kubernetes.io/unreachable", seconds);
     },
@@ -37,19 +35,4 @@ function tolerate(spec: PodSpec, key: string, tolerationSeconds: number): void {
       (each.effect === "NoExecute" || (each.effect ?? "") === ""),
   );
   if (!isTolerated) tolerations.push({ key, operator: "Exists", effect: "NoExecute", tolerationSeconds });
-}
-
-/** Returns a reader for the pod failover time that decodes the ConfigMap once per version, not once per pod. */
-function settingReader(registry: ResourceRegistry): () => number | undefined {
-  let decoded: unknown;
-  let seconds: number | undefined;
-  return () => {
-    const { stored } = registry.builtIn("", "configmaps");
-    const entry = stored?.cache.get(objectKey(stored, settingsNamespace, settingsName));
-    if (entry !== decoded) {
-      seconds = podFailoverFromSettings(entry?.decode()["data"] as Record<string, string> | undefined);
-      decoded = entry;
-    }
-    return seconds;
-  };
 }

@@ -5,9 +5,6 @@ import type { HttpUser } from "#lib/base/http.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { Policy } from "./policy.ts";
 
-/** A key in the ConfigMap kube-system/trivet-settings. "on" enables the default policy on nodes without audit flags. */
-export const auditKey = "audit-log";
-
 const reads = ["get", "list", "watch"];
 
 export const defaultPolicy: Policy = {

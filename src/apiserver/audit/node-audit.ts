@@ -3,19 +3,17 @@
  * or off.
  */
 import { join } from "node:path";
-import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import { startAudit } from "./audit.ts";
 import type { Audit } from "./audit.ts";
 import { authorsRoute } from "./authors.ts";
-import { auditKey } from "./default-policy.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRoute } from "#lib/base/http.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
-import type { Entry } from "#apiserver/registry/cache/entry.ts";
-import { objectKey } from "#apiserver/registry/registry.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
-import { storedOf } from "#apiserver/registry/stored.ts";
 import { json, requireAdministrator } from "#cluster/state/management-route.ts";
 import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
 import type { ConfigReloader, ReloaderOptions } from "#kube/config-file/reloader.ts";
@@ -48,7 +46,7 @@ export function startNodeAudit(
       onEvent,
       logger,
       clock: systemClock,
-      isEnabled: () => hasAuditFlags || isEnabledInCluster(registry()),
+      isEnabled: () => hasAuditFlags || valueIn(cachedSettings(registry()), clusterSettings.auditLog),
     },
   );
 }
@@ -62,17 +60,4 @@ export function auditAuthorsRoute(audit: Audit): HttpRoute {
     return json(200, authors);
   });
   return { prefix: `/trivet/v1/${authorsRoute}`, handler };
-}
-
-/** Caches the setting for each version of the ConfigMap, because every audited request reads it. */
-const enabledBySettings = new WeakMap<Entry, boolean>();
-
-function isEnabledInCluster(registry: ResourceRegistry): boolean {
-  const configMaps = storedOf(registry.builtIn("", "configmaps"));
-  const settings = configMaps.cache.get(objectKey(configMaps, settingsNamespace, settingsName));
-  if (settings === undefined) return false;
-  return enabledBySettings.getOrInsertComputed(
-    settings,
-    () => (settings.decode()["data"] as Record<string, string> | undefined)?.[auditKey] === "on",
-  );
 }

@@ -4,7 +4,8 @@
  */
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { unreachableTolerationSeconds } from "#kube/contracts/pod-failover.ts";
-import { readPodFailover, readSettings, writePodFailover } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";
 import {
   requireControlPlane,
@@ -15,7 +16,6 @@ import {
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { apiAddress } from "#ops/config/values.ts";
 import { setApiAddress } from "#ops/setup/addresses/api-address.ts";
-import { apiAddressKey } from "#kube/contracts/settings.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { parsePodFailover } from "#ops/setup/pod-failover-time.ts";
 import { readStatus } from "#ops/status/node-status.ts";
@@ -30,9 +30,9 @@ export async function podFailoverCommand(
   requireControlPlane(dataDir);
   requireRunningNode(dataDir);
   await withAdminClient(dataDir, async (client) => {
-    const current = await readPodFailover(client);
+    const current = await readSetting(client, clusterSettings.podFailover);
     if (duration === undefined) return context.print(describePodFailover(current));
-    await writePodFailover(client, desired);
+    await writeSetting(client, clusterSettings.podFailover, desired);
     context.print(describePodFailover(desired));
     if (desired !== current)
       context.print(
@@ -74,7 +74,7 @@ export async function apiAddressCommand(
   const desired = argument === undefined ? undefined : parseFlagValue(apiAddress, "api-address", [argument]);
   const { ports } = await requireServingNode(dataDir);
   if (desired !== undefined) await setApiAddress(dataDir, desired, (line) => context.progress.line(line));
-  const address = (await withAdminClient(dataDir, readSettings))?.[apiAddressKey];
+  const address = await withAdminClient(dataDir, (client) => readSetting(client, clusterSettings.apiAddress));
   context.print(
     address === undefined
       ? 'the API server has no virtual IP: set one with "trivet api-address ADDRESS"'

@@ -2,8 +2,9 @@
  * Implements `trivet volumes`, for the built-in local PersistentVolumes. An orphan is volume or snapshot data on a
  * node's disk that no API object refers to. Adopting it creates those objects. The trash holds deleted volumes.
  */
-import { readSettings, writeSetting } from "#kube/client/cluster-settings.ts";
-import { parseVolumeTrash, volumeTrashIn, volumeTrashKey } from "#kube/contracts/volume-trash.ts";
+import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { parseValue } from "#kube/contracts/config-key.ts";
 import { formatDuration } from "#kube/kinds/time.ts";
 import { withCluster } from "#ops/admin-client/node-access.ts";
 import { takeInventory } from "#storage/local/inventory.ts";
@@ -86,10 +87,10 @@ export async function trash(
   duration: string | undefined,
   flags: { dataDir: string },
 ): Promise<void> {
-  if (duration !== undefined) parseVolumeTrash(duration);
+  if (duration !== undefined) parseValue(clusterSettings.volumeTrash, duration);
   const retention = await withCluster("volumes trash", flags.dataDir, async (client) => {
-    if (duration !== undefined) await writeSetting(client, volumeTrashKey, duration);
-    return volumeTrashIn(await readSettings(client));
+    if (duration !== undefined) await writeSetting(client, clusterSettings.volumeTrash, duration);
+    return readSetting(client, clusterSettings.volumeTrash);
   });
   context.print(
     retention === "off"

@@ -1,6 +1,7 @@
 /** Gives joins and removals access to the cluster's Node objects. */
 import type { ReplicaHandle } from "#datastore/replica/types.ts";
-import { readSettings } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { ApiClient, ResourceName } from "#kube/client/types.ts";
 import { serviceCidr } from "#kube/kinds/networking/service-cidr.ts";
 import type { ServiceCidr } from "#kube/kinds/networking/service-cidr.ts";
@@ -8,7 +9,6 @@ import { isReady } from "#kube/kinds/readiness.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import { apiAddressKey } from "#kube/contracts/settings.ts";
 import type { NodeDirectory } from "./admission.ts";
 
 const nodes: ResourceName = { group: "", version: "v1", plural: "nodes" };
@@ -70,7 +70,7 @@ export function createNodeDirectory(
       const { members, memberId } = await replica.status();
       const own = members.filter((each) => each.id === memberId);
       const others = members.filter((each) => each.id !== memberId && each.online);
-      const virtualIP = (await readSettings(client()))?.[apiAddressKey];
+      const virtualIP = await readSetting(client(), clusterSettings.apiAddress);
       return [
         ...(virtualIP === undefined ? [] : [joinHostPort(virtualIP, apiPort)]),
         ...[...own, ...others].map((each) => each.apiAddress).filter((each) => each !== ""),

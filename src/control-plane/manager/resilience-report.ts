@@ -4,7 +4,9 @@
  * could leak workload names.
  */
 import { StatusError } from "#lib/base/errors.ts";
-import { podFailoverFromSettings, unreachableTolerationSeconds } from "#kube/contracts/pod-failover.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { unreachableTolerationSeconds } from "#kube/contracts/pod-failover.ts";
 import type { ResilienceReport } from "#kube/contracts/resilience-report.ts";
 import { ObjectStore } from "#kube/client/object-store.ts";
 import type { Client } from "#kube/client/types.ts";
@@ -47,7 +49,7 @@ export async function readReport(
       fieldSelector: `metadata.name=${settingsName}`,
     }),
   ]);
-  const failoverSeconds = podFailoverFromSettings(settings.items[0]?.data);
+  const failoverSeconds = valueIn(settings.items[0]?.data, clusterSettings.podFailover);
   const notReady = isFencing ? unfencedNodes(all) : [];
   const report = {
     nodes: all.length,

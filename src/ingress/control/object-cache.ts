@@ -9,7 +9,7 @@ import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { Client, ResourceName, WriteOptions } from "#kube/client/types.ts";
-import { nginxRulesKey } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { nginxSettingKeys } from "../plan/settings.ts";
 import { gatewayGroup } from "../plan/gateway-api.ts";
@@ -157,7 +157,7 @@ export function serviceOf(slice: KubeObject): string {
 }
 
 function isCachedKey(key: string): boolean {
-  return cachedDataKeys.test(key) || nginxSettingKeys.includes(key) || key === nginxRulesKey;
+  return cachedDataKeys.test(key) || nginxSettingKeys.includes(key) || key === clusterSettings.nginxRules.key;
 }
 
 function trimObject(object: KubeObject, keepsKey = isCachedKey): KubeObject {

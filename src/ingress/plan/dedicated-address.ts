@@ -5,6 +5,7 @@
  * prevents port conflicts, and any load balancer can assign the address.
  */
 import * as balancing from "#kube/contracts/load-balancing.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import {
   addonsName,
@@ -52,7 +53,7 @@ export class DedicatedAddresses {
   constructor(draft: Draft) {
     const dataOf = (key: string): Record<string, string> => draft.view.get("ConfigMap", key)?.data ?? {};
     const isEnabled = dataOf(`${addonsNamespace}/${addonsName}`)["loadbalancer"] === enabledValue;
-    const hasPool = balancing.poolKey in dataOf(`${settingsNamespace}/${settingsName}`);
+    const hasPool = clusterSettings.loadBalancerPool.key in dataOf(`${settingsNamespace}/${settingsName}`);
     this.#draft = draft;
     this.#source = !isEnabled ? undefined : hasPool ? "pool" : "nodes";
   }

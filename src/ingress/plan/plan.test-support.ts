@@ -3,7 +3,8 @@
  * provides common test objects. Every cluster has the Service `a/web`, and by default the settings of a new cluster.
  */
 import { hash } from "node:crypto";
-import { nginxRulesKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { controllerName } from "../names.ts";
 import { gatewayGroup } from "./gateway-api.ts";
@@ -24,7 +25,7 @@ export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects:
     { kind: "IngressClass", metadata: { name: "c" }, spec: { controller: controllerName } },
     web,
     ...objects,
-    { kind: "ConfigMap", metadata: settingsMetadata, data: { [nginxRulesKey]: "on" } },
+    { kind: "ConfigMap", metadata: settingsMetadata, data: { [clusterSettings.nginxRules.key]: "on" } },
   ];
   const byKind = Map.groupBy(all, ({ kind }) => kind);
   const list = (kind: string) => (byKind.get(kind) ?? []) as never[];

@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { InvalidDataError } from "#lib/base/validate.ts";
-import { balancerCondition, poolKey } from "#kube/contracts/load-balancing.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { balancerCondition } from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { addonsName, enabledValue, settingsName } from "#kube/contracts/settings.ts";
 import { renderNginxConfig } from "../config/nginx.ts";
@@ -152,8 +153,8 @@ test("a Gateway's Service type and address depend on the load balancer's configu
     metadata: { namespace: "kube-system", name },
     data,
   });
-  const enabled = settings(addonsName, { ["loadbalancer"]: enabledValue });
-  const pool = settings(settingsName, { [poolKey]: "192.0.2.200/29" });
+  const enabled = settings(addonsName, { loadbalancer: enabledValue });
+  const pool = settings(settingsName, { [clusterSettings.loadBalancerPool.key]: "192.0.2.200/29" });
   const newer = gateway("b", {});
   const cluster = [gatewayClass, gateway("a", {}), newer, node(1, '{"80":"","30000":""}')];
   const desiredServiceIn = ({ objects }: Plan) => objects.find(({ metadata }) => metadata.namespace === "b")!;

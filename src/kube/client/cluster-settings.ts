@@ -1,52 +1,42 @@
 /** Reads and writes the cluster-wide settings in the ConfigMap kube-system/trivet-settings. */
 import { hasReason } from "#lib/base/errors.ts";
-import { podFailoverFromSettings, podFailoverKey } from "#kube/contracts/pod-failover.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import type { ConfigKey } from "#kube/contracts/config-key.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { Client, ResourceName } from "./types.ts";
 
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
 
-/** If "on", a pod needs pull credentials for a private image even if the image is already on its node. */
-export const privateImagesKey = "private-images";
-/** If "on", a container that requests no huge pages cannot use any. */
-export const hugePageLimitsKey = "huge-page-limits";
-
-/** Returns the pod failover time in seconds, or undefined if upstream's default applies. */
-export async function readPodFailover(client: Client): Promise<number | undefined> {
-  return podFailoverFromSettings(await readSettings(client));
+export async function readSetting<T>(client: Client, setting: ConfigKey<T>): Promise<T> {
+  try {
+    return valueIn((await client.get<ConfigMap>(configMaps, settingsNamespace, settingsName)).data, setting);
+  } catch (error) {
+    if (hasReason(error, "NotFound")) return setting.default;
+    throw error;
+  }
 }
 
 /**
  * Reads a boolean setting as a node. Forbidden counts as off: 0.1.0 API servers deny nodes access and have no such
  * settings.
  */
-export async function isSettingEnabled(client: Client, key: string): Promise<boolean> {
+export async function isSettingEnabled(client: Client, setting: ConfigKey<boolean>): Promise<boolean> {
   try {
-    return (await readSettings(client))?.[key] === "on";
+    return await readSetting(client, setting);
   } catch (error) {
     if (hasReason(error, "Forbidden")) return false;
     throw error;
   }
 }
 
-export async function readSettings(client: Client): Promise<ConfigMap["data"]> {
-  try {
-    return (await client.get<ConfigMap>(configMaps, settingsNamespace, settingsName)).data;
-  } catch (error) {
-    if (hasReason(error, "NotFound")) return undefined;
-    throw error;
-  }
-}
-
-/** Passing undefined restores upstream's default. Other settings are unchanged. */
-export async function writePodFailover(client: Client, seconds: number | undefined): Promise<void> {
-  await writeSetting(client, podFailoverKey, seconds?.toString());
-}
-
-/** Passing undefined removes the setting. */
-export async function writeSetting(client: Client, key: string, value: string | undefined): Promise<void> {
-  const data = value === undefined ? {} : { [key]: value };
+/** Passing undefined removes the setting. Other settings are unchanged. */
+export async function writeSetting<T>(
+  client: Client,
+  { key, type }: ConfigKey<T>,
+  value: NoInfer<NonNullable<T>> | undefined,
+): Promise<void> {
+  const data = value === undefined ? {} : { [key]: type.format(value) };
   const metadata = { namespace: settingsNamespace, name: settingsName };
   try {
     await client.create<ConfigMap>(configMaps, { apiVersion: "v1", kind: "ConfigMap", metadata, data });

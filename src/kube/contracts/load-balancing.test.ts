@@ -48,12 +48,3 @@ test("ignores a malformed offer annotation and its invalid fields", () => {
     foreignAddresses: [],
   });
 });
-
-test("canonicalizes the API address, and drops an invalid one so that it cannot end up in a certificate", () => {
-  assert.deepEqual(
-    ["2001:DB8:0::7", "192.0.2.7", "fe80::7%eth0", ""].map((apiAddress) =>
-      balancing.apiAddressIn({ apiAddress }),
-    ),
-    ["2001:db8::7", "192.0.2.7", undefined, undefined],
-  );
-});

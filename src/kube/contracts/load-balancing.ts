@@ -5,16 +5,12 @@
  */
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { isObject } from "#lib/base/json.ts";
-import { apiAddressKey } from "./settings.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
 import { sourceRangesKey } from "#kube/kinds/core/service-annotation-keys.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { subnetContains } from "#kube/kinds/ip-ranges.ts";
-import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
-/** The cluster setting for the address pool. If it is unset, Services use the nodes' own addresses. */
-export const poolKey = "loadBalancerPool";
 export const balancerClass = "trivet.dev/load-balancer";
 export const balancerCondition = "trivet.dev/LoadBalancerReady";
 /** The annotation with which a Service requests specific addresses. */
@@ -42,15 +38,6 @@ export function balancerReasonOf({ status }: Pick<Service, "status">): BalancerR
   return status?.conditions?.find(({ type }) => type === balancerCondition)?.reason as
     | BalancerReason
     | undefined;
-}
-
-/**
- * Returns the API server's virtual IP, or undefined if it is unset or invalid. The address is canonicalized, because
- * the settings may have been edited by hand.
- */
-export function apiAddressIn(settings: Readonly<Record<string, string>> = {}): string | undefined {
-  const ip = parseIp(settings[apiAddressKey] ?? "");
-  return ip && formatIp(ip);
 }
 
 export function portName({ port, protocol = "TCP" }: { port: number; protocol?: string }): string {

@@ -1,8 +1,4 @@
-/**
- * Defines the pod failover time: the time from a node's failure until its pods run elsewhere. It is stored in the
- * ConfigMap kube-system/trivet-settings. If the key is absent, upstream's default toleration applies.
- */
-export const podFailoverKey = "podFailoverSeconds";
+/** Defines the pod failover time: the time from a node's failure until its pods run elsewhere. */
 
 export const podFailoverSeconds = {
   min: 10,
@@ -16,14 +12,6 @@ const overheadSeconds = 13;
 
 export function isValidPodFailover(seconds: number): boolean {
   return Number.isInteger(seconds) && seconds >= podFailoverSeconds.min && seconds <= podFailoverSeconds.max;
-}
-
-/** Returns the time in seconds from the ConfigMap's data, or undefined if it is absent or invalid. */
-export function podFailoverFromSettings(
-  data: Readonly<Record<string, string>> | undefined,
-): number | undefined {
-  const seconds = Number(data?.[podFailoverKey]);
-  return isValidPodFailover(seconds) ? seconds : undefined;
 }
 
 /** Returns how long a pod without an explicit toleration stays on an unreachable node. */

@@ -10,7 +10,8 @@ import { configMaps, enabledAddonsIn } from "#addons/manager/state.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { createClient } from "#kube/client/client.ts";
-import { readSettings, writePodFailover } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
 import { nodes, pods, serviceAccounts } from "#control-plane/controllers/kubernetes.ts";
 import type { Pod, Toleration } from "#control-plane/controllers/kubernetes.ts";
@@ -50,8 +51,8 @@ test("a new cluster gets the fast failover defaults, even if its first start is 
   for (let starts = 0; starts < 2; starts++)
     await applyNewClusterDefaults(client, { state: "creating", initial });
   assert.deepEqual(await tolerationSecondsOf(client), [300, 7]);
-  assert.equal((await readSettings(client))?.["undo-history"], "7d");
-  assert.equal((await readSettings(client))?.["priority-and-fairness"], "on");
+  assert.equal(await readSetting(client, clusterSettings.undoHistory), "7d");
+  assert.equal(await readSetting(client, clusterSettings.priorityAndFairness), true);
   assert.deepEqual(
     [...enabledAddonsIn(await client.get(configMaps, "kube-system", "trivet-addons"))],
     ["eviction", "image-collection", "image-sharing", "loadbalancer", "rebalance", "storage"],
@@ -67,7 +68,8 @@ test("a restart, a join and an external datastore that is in use keep upstream's
   await applyNewClusterDefaults(client, { state: "creating" });
   await client.create(nodes, { metadata: { name: "older" } });
   await applyNewClusterDefaults(client, { state: "creating", initial });
-  assert.equal(await readSettings(client), undefined);
+  for (const setting of Object.values(clusterSettings))
+    assert.equal(await readSetting<unknown>(client, setting), setting.default);
   assert.deepEqual(await tolerationSecondsOf(client), [300, 300]);
 });
 
@@ -80,7 +82,7 @@ test("new pods follow the setting, and an invalid value is ignored", async (t) =
     [-5, [300, 300]],
     [3600, [3587, 3587]],
   ] as const) {
-    await writePodFailover(client, seconds);
+    await writeSetting(client, clusterSettings.podFailover, seconds);
     assert.deepEqual(await tolerationSecondsOf(client), expected);
   }
 });

@@ -5,7 +5,8 @@ import type { TestContext } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { configMaps, cronJobs } from "#control-plane/controllers/kubernetes.ts";
 import { createClient } from "#kube/client/client.ts";
-import { readSettings } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { applyNewClusterDefaults } from "./new-cluster.ts";
 import { SettingsWarnings } from "./settings-warnings.ts";
@@ -33,7 +34,7 @@ test("an upgraded cluster says that it keeps UTC and ignores coredns-custom", as
 test("a new cluster uses its first host's zone, and applies coredns-custom", async (t) => {
   const { client, configure, headers, status } = await start(t);
   await applyNewClusterDefaults(client, { state: "creating", initial: { podFailoverSeconds: 20 } });
-  assert.equal((await readSettings(client))?.["cronjob-time-zone"], "Asia/Tokyo");
+  assert.equal(await readSetting(client, clusterSettings.cronJobTimeZone), "Asia/Tokyo");
   await client.create(cronJobs, nightly);
   await configure("coredns-custom", { "a.override": "rewrite name a b" });
   assert.deepEqual([...headers, ...(await status())], []);

@@ -7,17 +7,9 @@ import type { AdmissionPlugin, AdmissionRequest } from "#apiserver/admission/adm
 import { objectKey } from "#apiserver/registry/registry.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
-import {
-  commandToSet,
-  cronJobTimeZoneKey,
-  customDnsDisabled,
-  customDnsKey,
-  customDnsName,
-  dnsSettingsName,
-  settingsName,
-  settingsNamespace,
-} from "#kube/contracts/settings.ts";
-import { isTimeZone } from "#kube/kinds/batch/cron-job.ts";
+import { customDnsName, dnsSettingsName, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { clusterSettings, commandToSet, customDnsDisabled } from "#kube/contracts/cluster-settings.ts";
+import { isTimeZone } from "#kube/kinds/time-zone.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { CronJobSpec } from "#kube/kinds/types/batch-v1.d.ts";
 import { hostTimeZone } from "#lib/host/time-zone.ts";
@@ -65,12 +57,12 @@ export class SettingsWarnings implements AdmissionPlugin {
   }
 
   #ofCronJobs(cronJobs: IteratorObject<KubeObject>): string[] {
-    if (this.#dataOf(settingsName)?.[cronJobTimeZoneKey] !== undefined) return [];
+    if (this.#dataOf(settingsName)?.[clusterSettings.cronJobTimeZone.key] !== undefined) return [];
     if (cronJobs.every(({ spec }) => (spec as CronJobSpec).timeZone !== undefined)) return [];
     const zone = hostTimeZone();
     if (zone === "UTC") return [];
     return [
-      `CronJobs without spec.timeZone run in UTC, not in this host's ${zone}; to choose their zone, run: ${commandToSet(cronJobTimeZoneKey, zone)}`,
+      `CronJobs without spec.timeZone run in UTC, not in this host's ${zone}; to choose their zone, run: ${commandToSet(clusterSettings.cronJobTimeZone, zone)}`,
     ];
   }
 
@@ -88,17 +80,16 @@ export class SettingsWarnings implements AdmissionPlugin {
       case dnsSettingsName:
         return readSettings(data, noSettings, this.#clusterDomain).problems;
       case customDnsName: {
-        if (this.#dataOf(settingsName)?.[customDnsKey] !== "on") return [customDnsDisabled];
+        if (this.#dataOf(settingsName)?.[clusterSettings.customDns.key] !== "on") return [customDnsDisabled];
         const { readCustomConfig } = await import("#network/dns/custom/server-blocks.ts");
         return readCustomConfig(data, this.#clusterDomain).problems;
       }
       case ingressMetadata.name:
         return (await import("#ingress/plan/settings.ts")).settingsProblems(data);
       case settingsName: {
-        const zone = data[cronJobTimeZoneKey];
-        // The lookup loads megabytes of locale data, so skip it for the value that the cluster has chosen itself.
-        if (zone === undefined || zone === "UTC" || zone === hostTimeZone() || isTimeZone(zone)) return [];
-        return [`${cronJobTimeZoneKey}: unknown time zone "${zone}", so CronJobs use UTC`];
+        const zone = data[clusterSettings.cronJobTimeZone.key];
+        if (zone === undefined || isTimeZone(zone)) return [];
+        return [`${clusterSettings.cronJobTimeZone.key}: unknown time zone "${zone}", so CronJobs use UTC`];
       }
       default:
         return [];

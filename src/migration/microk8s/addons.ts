@@ -1,8 +1,8 @@
 /** Applies the arguments of MicroK8s' add-ons, and reads the add-ons' state under MicroK8s' names. */
-import { readSettings } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { ResourceName } from "#kube/client/types.ts";
 import { dnsSettingsName } from "#kube/contracts/settings.ts";
-import { poolKey } from "#kube/contracts/load-balancing.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
@@ -23,7 +23,9 @@ const ingresses: ResourceName = { group: "networking.k8s.io", version: "v1", plu
 export async function readAddonStatuses(dataDir: string): Promise<AddonStatus[]> {
   const enabled = (await listAddons(dataDir)).flatMap((each) => (each.enabled ? each.name : []));
   // The load balancer is on by default. Those tools would never set its pool if metallb already counted as enabled.
-  const hasPool = (await withAdminClient(dataDir, readSettings))?.[poolKey] !== undefined;
+  const hasPool =
+    (await withAdminClient(dataDir, (client) => readSetting(client, clusterSettings.loadBalancerPool))) !==
+    undefined;
   return Array.from(equivalents, ([name, { description, addons }]) => {
     const isEnabled = addons.every((each) => enabled.includes(each)) && (name !== "metallb" || hasPool);
     return { name, description, status: isEnabled ? "enabled" : "disabled" };

@@ -3,7 +3,7 @@ import type { OperationContext } from "#lib/async/progress.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import { poolKey } from "#kube/contracts/load-balancing.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons, toggleAddons } from "#ops/admin-client/addons.ts";
 import { withCluster } from "#ops/admin-client/node-access.ts";
@@ -51,7 +51,7 @@ export function emptyCluster(
     await toggleAddons(dataDir, { disable: ["dashboard", "ingress", "metrics", "registry"] });
     await progress.step("workloads", () => deleteAll(client, isWorkload));
     await progress.step("namespaces, CRDs and other objects", () => deleteAll(client, isContent));
-    await writeSetting(client, poolKey, undefined);
+    await writeSetting(client, clusterSettings.loadBalancerPool, undefined);
   });
 }
 

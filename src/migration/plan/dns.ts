@@ -1,6 +1,7 @@
 /** Translates the source's CoreDNS configuration into the ConfigMaps of Trivet's DNS. */
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import {
-  customDnsKey,
   customDnsName,
   dnsSettingsName,
   dnsSettingsNamespace,
@@ -21,7 +22,7 @@ export function translateDns(draft: Draft): void {
     draft.source.get("ConfigMap", "kube-system", name),
   );
   const settings = dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName));
-  const appliesCustom = draft.target.objects.length === 0 || settings[customDnsKey] === "on";
+  const appliesCustom = draft.target.objects.length === 0 || valueIn(settings, clusterSettings.customDns);
   if (custom !== undefined && appliesCustom) copyCustomConfig(draft, custom);
   checkDnsAddress(draft);
   translateCorefile(draft, main, appliesCustom ? undefined : custom);

@@ -4,7 +4,8 @@ import { className, controllerName, ignoreAnnotation } from "#ingress/names.ts";
 import { plan } from "#ingress/plan/plan.ts";
 import { keyOf } from "#ingress/plan/view.ts";
 import type { Kind, View } from "#ingress/plan/view.ts";
-import { nginxRulesKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import type { Draft } from "./draft.ts";
@@ -49,7 +50,7 @@ function viewOf(draft: Draft, ingresses: readonly KubeObject[]): View {
   };
   const newSettings = {
     metadata: { namespace: settingsNamespace, name: settingsName },
-    data: { [nginxRulesKey]: "on" },
+    data: { [clusterSettings.nginxRules.key]: "on" },
   };
   const find = (kind: Kind, key: string): KubeObject | undefined => {
     if (key === keyOf(newSettings) && draft.target.objects.length === 0) return newSettings;

@@ -1,5 +1,7 @@
 /** Prepares Jobs, CronJobs and pods, and reports what workloads need from their hosts. */
-import { cronJobTimeZoneKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { CronJobSpec, JobStatus } from "#kube/kinds/types/batch-v1.d.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
@@ -45,8 +47,10 @@ export function translateWorkloads(draft: Draft): void {
 /** The source's API does not reveal its zone. A cluster that is created on the source's machine gets the same one. */
 function noteTimeZone(draft: Draft): void {
   if (draft.target.objects.length === 0) return;
-  const zone =
-    dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName))[cronJobTimeZoneKey] ?? "UTC";
+  const zone = valueIn(
+    dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName)),
+    clusterSettings.cronJobTimeZone,
+  );
   for (const { object, notes } of draft.copies("CronJob.batch"))
     if (specOf<CronJobSpec>(object).timeZone === undefined)
       notes.push(`has no timeZone, and runs in ${zone}`);

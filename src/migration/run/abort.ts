@@ -9,7 +9,7 @@ import { readIdentity } from "#cluster/state/identity.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
 import { retry } from "#lib/async/wait.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
-import { poolKey } from "#kube/contracts/load-balancing.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { returnMachine, thisMachine } from "#migration/hosts/handover.ts";
 import { hostOf } from "#migration/hosts/host.ts";
@@ -110,7 +110,7 @@ async function removeObjects(migration: Migration): Promise<void> {
       revertMigration(client, state.sourceId, options),
     );
     if (state.previousPool !== undefined)
-      await writeSetting(client, poolKey, state.previousPool || undefined);
+      await writeSetting(client, clusterSettings.loadBalancerPool, state.previousPool || undefined);
   });
 }
 

@@ -3,9 +3,9 @@ import { existsSync } from "node:fs";
 import { errorMessage, hasReason } from "#lib/base/errors.ts";
 import { removeDurably } from "#lib/host/files.ts";
 import { findExecutable } from "#lib/host/paths.ts";
-import { readSettings } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
-import { poolKey } from "#kube/contracts/load-balancing.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { readCluster } from "#migration/objects/read-cluster.ts";
 import { requireNoConflicts, writeStage } from "#migration/objects/writer.ts";
@@ -161,7 +161,7 @@ async function configureTarget(
 ): Promise<void> {
   const { dataDir, state, problems } = migration;
   if (settings.loadBalancerPool.length > 0) {
-    state.previousPool ??= (await readSettings(client))?.[poolKey] ?? "";
+    state.previousPool ??= (await readSetting(client, clusterSettings.loadBalancerPool)) ?? "";
     saveState(migration);
     const pool = [...new Set([...state.previousPool.split(","), ...settings.loadBalancerPool])]
       .filter(Boolean)

@@ -57,7 +57,7 @@ export function watchSettings(
   const custom = watch(customDnsName);
   const unsubscribe = custom.onChange(() => {
     unsubscribe();
-    const options = { custom, clusterSettings: watch(settingsName), clusterDomain, report, onRouter };
+    const options = { custom, settingsInformer: watch(settingsName), clusterDomain, report, onRouter };
     import("./custom/watch.ts")
       .then(({ followCustomConfig }) => followCustomConfig(options))
       .catch((error: unknown) => logger.error("failed to apply coredns-custom", { error: String(error) }));

@@ -13,7 +13,8 @@ import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Client } from "#kube/client/types.ts";
 import { readApiServers, writeApiServers } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { apiAddressIn } from "#kube/contracts/load-balancing.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 
@@ -58,7 +59,9 @@ export function watchApiAddresses(options: ApiAddressOptions): Component & { not
     { name: "updating the API server addresses", clock, logger, coalesceMs: 0, resyncMs: 86_400_000 },
     async () => {
       if (status === undefined) return;
-      const address = settings.synced ? apiAddressIn(settings.list()[0]?.data) : applied.address;
+      const address = settings.synced
+        ? valueIn(settings.list()[0]?.data, clusterSettings.apiAddress)
+        : applied.address;
       const serving = status.members.filter(({ apiAddress }) => apiAddress !== "");
       const nodes = Object.fromEntries(serving.map(({ name, apiAddress }) => [name, apiAddress]));
       const desired = { ...(address !== undefined && { address }), nodes };

@@ -5,7 +5,7 @@
  */
 import { parseDurationMs } from "#lib/base/duration.ts";
 import { errorMessage } from "#lib/base/errors.ts";
-import { isTimeZone } from "#kube/kinds/batch/cron-job.ts";
+import { isTimeZone } from "#kube/kinds/time-zone.ts";
 import { mostRecentScheduleTime, nextScheduleTimeMs } from "#kube/kinds/batch/cron-schedule.ts";
 import { parseCron } from "#kube/kinds/batch/cron.ts";
 
@@ -21,7 +21,7 @@ export function parseSchedule(text: string): Schedule | undefined {
   const [, timeZone = "UTC", rest = ""] = /^(?:(?:CRON_)?TZ=(\S*)\s+)?(.*)$/s.exec(text.trim()) ?? [];
   try {
     // Skip the lookup for UTC, because it loads megabytes of time zone data.
-    if (timeZone !== "UTC" && !isTimeZone(timeZone)) throw new RangeError(`unknown time zone ${timeZone}`);
+    if (!isTimeZone(timeZone)) throw new RangeError(`unknown time zone ${timeZone}`);
     const interval = /^(?:@?every\s+)?(-?[\d.]\S*)$/.exec(rest)?.[1];
     if (interval !== undefined) return { everyMs: parseIntervalMs(interval) };
     const cron = /^[a-z]+ly$/.test(rest) ? `@${rest}` : withSundayAsZero(rest);

@@ -16,7 +16,7 @@ import { removeDataDirectory, withDataDirectory } from "#ops/reset/data-director
 import { buildUndoPlan } from "#ops/undo/request.ts";
 import type { UndoFlags, Verb } from "#ops/undo/request.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
-import { volumeTrashKey } from "#kube/contracts/volume-trash.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { createClient } from "#kube/client/client.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { ApiClient } from "#kube/client/types.ts";
@@ -145,7 +145,7 @@ export class VolumeCluster {
   }
 
   async enableTrash(): Promise<void> {
-    await writeSetting(this.client, volumeTrashKey, "24h");
+    await writeSetting(this.client, clusterSettings.volumeTrash, "24h");
     await this.settle();
   }
 

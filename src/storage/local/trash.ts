@@ -3,9 +3,9 @@
  * Runs with the user's credentials.
  */
 import { hasReason, StatusError } from "#lib/base/errors.ts";
-import { readSettings } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
-import { volumeTrashIn } from "#kube/contracts/volume-trash.ts";
 import { nodes } from "#control-plane/controllers/kubernetes.ts";
 import type { Node, PersistentVolume } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
@@ -73,7 +73,7 @@ async function inspect(client: Client, { node, id }: Handle): Promise<DataState>
 /** Waiting for the node is pointless in a cluster that keeps no deleted volumes. */
 async function withoutResponse(client: Client, reason: string): Promise<DataState> {
   try {
-    if (volumeTrashIn(await readSettings(client)) === "off")
+    if ((await readSetting(client, clusterSettings.volumeTrash)) === "off")
       return { state: "abandoned", reason: "the volume trash is off" };
   } catch (error) {
     if (!hasReason(error, "Forbidden")) throw error;

@@ -4,23 +4,21 @@
  */
 import type { Clock } from "#lib/base/ports.ts";
 import type { Configured, FlowControl } from "#apiserver/flowcontrol/flow-control.ts";
-import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import type { ResourceCache } from "#apiserver/registry/cache/resource-cache.ts";
-import { type ResourceRegistry, type StoredResource, objectKey } from "#apiserver/registry/registry.ts";
+import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
-import { flowControlKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 
 export class FlowSettings {
   readonly #control: FlowControl;
   readonly #clock: Clock;
-  readonly #isEnforcedByDefault: boolean;
+  readonly #setting: typeof clusterSettings.priorityAndFairness;
   readonly #schemas: ResourceCache;
   readonly #levels: ResourceCache;
-  readonly #configMaps: StoredResource;
-  readonly #settingsKey: string;
+  readonly #registry: ResourceRegistry;
   #isStale = true;
-  #settings: Entry | undefined;
-  #isEnforced: boolean;
 
   constructor(options: {
     control: FlowControl;
@@ -31,7 +29,8 @@ export class FlowSettings {
     const { registry } = options;
     this.#control = options.control;
     this.#clock = options.clock;
-    this.#isEnforcedByDefault = this.#isEnforced = options.isEnforcedByDefault;
+    this.#registry = registry;
+    this.#setting = { ...clusterSettings.priorityAndFairness, default: options.isEnforcedByDefault };
     const watch = (plural: string): ResourceCache => {
       const { cache } = storedOf(registry.builtIn("flowcontrol.apiserver.k8s.io", plural));
       cache.subscribe(() => (this.#isStale = true));
@@ -39,19 +38,12 @@ export class FlowSettings {
     };
     this.#schemas = watch("flowschemas");
     this.#levels = watch("prioritylevelconfigurations");
-    this.#configMaps = storedOf(registry.builtIn("", "configmaps"));
-    this.#settingsKey = objectKey(this.#configMaps, settingsNamespace, settingsName);
   }
 
   /** Returns whether flow control is enforced. If it is, applies any pending configuration changes first. */
   refresh(): boolean {
-    const settings = this.#configMaps.cache.get(this.#settingsKey);
-    if (settings !== this.#settings) {
-      this.#settings = settings;
-      const value = (settings?.decode()["data"] as Record<string, string> | undefined)?.[flowControlKey];
-      this.#isEnforced = value === undefined ? this.#isEnforcedByDefault : value === "on";
-    }
-    if (this.#isEnforced && this.#isStale) {
+    const isEnforced = valueIn(cachedSettings(this.#registry), this.#setting);
+    if (isEnforced && this.#isStale) {
       this.#isStale = false;
       this.#control.configure(
         readConfigs(this.#schemas),
@@ -59,7 +51,7 @@ export class FlowSettings {
         this.#clock.monotonicMs(),
       );
     }
-    return this.#isEnforced;
+    return isEnforced;
   }
 }
 

@@ -3,6 +3,8 @@
  * key covers all Services. The Service status is the only record of an allocation.
  */
 import { errorMessage } from "#lib/base/errors.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import * as balancing from "#kube/contracts/load-balancing.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
@@ -77,7 +79,7 @@ function allocateAll(view: View, requests: Request[], others: Service[]): Map<Re
     .map(balancing.toBalancerNode)
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const settings = view.get(configMaps, settingsNamespace, settingsName)?.data ?? {};
-  const poolText = settings[balancing.poolKey];
+  const poolText = settings[clusterSettings.loadBalancerPool.key];
   if (poolText === undefined)
     return allocateNodeAddresses(requests, {
       nodes: balancerNodes,
@@ -98,7 +100,7 @@ function allocateAll(view: View, requests: Request[], others: Service[]): Map<Re
   }
   const reserved = new Map(
     others.flatMap((other) => addressesIn(other).map((address) => [address, `Service ${keyOf(other)}`])),
-  ).set(balancing.apiAddressIn(settings) ?? "", "the API server");
+  ).set(valueIn(settings, clusterSettings.apiAddress) ?? "", "the API server");
   return allocatePoolAddresses(requests, { pool, nodes: balancerNodes, reserved });
 }
 

@@ -1,7 +1,8 @@
 /** Creates Jobs on a CronJob's schedule, subject to its starting deadline, concurrency policy and history limits. */
 import { hasReason } from "#lib/base/errors.ts";
-import { cronJobTimeZoneKey, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
-import { isTimeZone } from "#kube/kinds/batch/cron-job.ts";
+import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
 import type { CronJobStatus } from "#kube/kinds/types/batch-v1.d.ts";
 import { create, on, record, remove, requeueAfter, self, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
@@ -59,8 +60,11 @@ export function* planCronJob(view: View, key: string, nowMs: number): Plan {
 
 /** Upstream defaults to the zone of the leader's host. The cluster's setting is the same for every leader. */
 function withTimeZone(cronJob: CronJob, view: View): CronJob {
-  const timeZone = view.get(configMaps, settingsNamespace, settingsName)?.data?.[cronJobTimeZoneKey] ?? "UTC";
-  if (cronJob.spec.timeZone !== undefined || timeZone === "UTC" || !isTimeZone(timeZone)) return cronJob;
+  const timeZone = valueIn(
+    view.get(configMaps, settingsNamespace, settingsName)?.data,
+    clusterSettings.cronJobTimeZone,
+  );
+  if (cronJob.spec.timeZone !== undefined || timeZone === "UTC") return cronJob;
   return { ...cronJob, spec: { ...cronJob.spec, timeZone } };
 }
 

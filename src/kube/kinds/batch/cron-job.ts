@@ -10,6 +10,7 @@ import { defaultJobSpec, jobSpecWarnings, validateJobSpec } from "./job-spec.ts"
 import { defineKind } from "../kind.ts";
 import { hostnameWarnings } from "../core/pod-warnings.ts";
 import { allVerbs, statusSubresource, withStatus } from "../strategy.ts";
+import { isTimeZone } from "../time-zone.ts";
 import { formatAge } from "../time.ts";
 import { containerColumns, selectorColumn } from "../apps/workload.ts";
 
@@ -167,15 +168,4 @@ function timeZoneErrors(name: string): string[] {
       : []),
     ...(name === "Local" || isTimeZone(name) ? [] : [`unknown time zone ${name}`]),
   ];
-}
-
-export function isTimeZone(name: string): boolean {
-  // Intl accepts an offset such as "+01" as a time zone, but Go does not.
-  if (!/^[A-Za-z]/.test(name)) return false;
-  try {
-    new Intl.DateTimeFormat("en", { timeZone: name });
-    return true;
-  } catch {
-    return false;
-  }
 }

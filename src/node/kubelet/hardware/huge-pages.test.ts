@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { hugePageLimitsKey, writeSetting } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { writeSetting } from "#kube/client/cluster-settings.ts";
 import { MemoryClient } from "../memory-client.test-support.ts";
 import { podOf } from "../plan/pod-fixture.test-support.ts";
 import { hugePagesFor } from "./huge-pages.ts";
@@ -19,7 +20,7 @@ test("no container starts while it is unknown whether huge pages are limited", a
 for (const [setting, count] of Object.entries({ on: 1, off: 0 }))
   test(`limits stay ${setting} while the API is unavailable`, async () => {
     const client = new MemoryClient();
-    await writeSetting(client, hugePageLimitsKey, setting);
+    await writeSetting(client, clusterSettings.hugePageLimits, setting === "on");
     assert.equal((await limitsWith(client)).length, count);
     client.get = unavailable;
     assert.equal((await limitsWith(client)).length, count);

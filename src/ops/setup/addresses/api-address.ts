@@ -2,17 +2,16 @@
 import { retry } from "#lib/async/wait.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { kubeconfigPath } from "#lib/host/paths.ts";
-import { readSettings, writeSetting } from "#kube/client/cluster-settings.ts";
+import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ClusterSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { poolKey } from "#kube/contracts/load-balancing.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import { installKubeconfig, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
-import { apiAddressKey } from "#kube/contracts/settings.ts";
 import { clusterRanges, isOnLocalSubnet, nodeAddressRanges, requireUnusedAddresses } from "./conflicts.ts";
 import type { ReservedRanges } from "./conflicts.ts";
 
@@ -27,7 +26,8 @@ export async function setApiAddress(
   const identity = readIdentity(dataDir)!;
   const address = desired === "off" ? undefined : desired;
   await withAdminClient(dataDir, async (client) => {
-    const { [apiAddressKey]: current, [poolKey]: pool } = (await readSettings(client)) ?? {};
+    const current = await readSetting(client, clusterSettings.apiAddress);
+    const pool = await readSetting(client, clusterSettings.loadBalancerPool);
     if (address !== undefined && address !== current) {
       const poolRanges: ReservedRanges = (pool ? parseRanges(pool) : []).map((range) => [
         range,
@@ -38,7 +38,7 @@ export async function setApiAddress(
         ...(await nodeAddressRanges(client)),
       ]);
     }
-    await writeSetting(client, apiAddressKey, address);
+    await writeSetting(client, clusterSettings.apiAddress, address);
   });
   await waitUntilServed(dataDir, identity, address ?? identity.address);
   for (const user of kubectlUsers()) installKubeconfig(dataDir, user, report);

@@ -1,14 +1,14 @@
 /**
  * Sets the load balancer's address pool, for `trivet enable loadbalancer RANGES` and the `load-balancer-pool` setting.
  */
-import { readSettings, writeSetting } from "#kube/client/cluster-settings.ts";
+import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { balancerReasonOf, poolKey } from "#kube/contracts/load-balancing.ts";
+import { balancerReasonOf } from "#kube/contracts/load-balancing.ts";
 import { formatRange, parseRanges } from "#kube/kinds/ip-ranges.ts";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
-import { apiAddressKey } from "#kube/contracts/settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import {
   clusterRanges,
   isOnLocalSubnet,
@@ -31,7 +31,7 @@ export async function setPool(
 ): Promise<void> {
   const ranges = text === undefined ? [] : parseRanges(text);
   await withAdminClient(dataDir, async (client) => {
-    const apiAddress = (await readSettings(client))?.[apiAddressKey] ?? "";
+    const apiAddress = (await readSetting(client, clusterSettings.apiAddress)) ?? "";
     const reserved = [
       ...clusterRanges(readIdentity(dataDir)!.settings),
       ...(await nodeAddressRanges(client)),
@@ -42,12 +42,18 @@ export async function setPool(
       warn(
         `${formatRange(range)} is not in any subnet of this node: Services get these addresses only if another node is in their subnet`,
       );
-    await writeSetting(client, poolKey, ranges.map(formatRange).join(",") || undefined);
+    await writeSetting(
+      client,
+      clusterSettings.loadBalancerPool,
+      ranges.map(formatRange).join(",") || undefined,
+    );
   });
 }
 
 async function describePool(dataDir: string): Promise<string> {
-  const pool = (await withAdminClient(dataDir, readSettings))?.[poolKey];
+  const pool = await withAdminClient(dataDir, (client) =>
+    readSetting(client, clusterSettings.loadBalancerPool),
+  );
   return pool === undefined
     ? 'Services use the node addresses; for virtual IPs with failover, run "trivet enable loadbalancer FIRST-LAST"'
     : `Services get addresses from ${pool}`;

@@ -2,20 +2,18 @@
  * Defines how `trivet up` applies cluster-wide settings. Other commands can change these settings too, and the last
  * change wins. In each group, `facts` is the desired state, which is compared with the last applied one.
  */
-import { auditKey } from "#apiserver/audit/default-policy.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { parseValue } from "#kube/contracts/config-key.ts";
 import { podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
-import { writePodFailover, writeSetting } from "#kube/client/cluster-settings.ts";
+import { writeSetting } from "#kube/client/cluster-settings.ts";
 import type { SharedTokenChange } from "#cluster/membership/shared-token.ts";
 import { sharedTokenRoles, toStoredToken } from "#cluster/membership/shared-token.ts";
 import { toggleAddons } from "#ops/admin-client/addons.ts";
 import { singleItem } from "#ops/config/changes.ts";
 import { readToken } from "#ops/config/input-files.ts";
 import { defaultVoters } from "#ops/config/settings.ts";
-import { parseVolumeTrash, volumeTrashKey } from "#kube/contracts/volume-trash.ts";
-import { parseRetention, retentionKey } from "#ops/undo/journal/retention.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";
-import { flowControlKey } from "#kube/contracts/settings.ts";
 import type { SettingsGroup } from "../group.ts";
 import { unchanged } from "../group.ts";
 
@@ -77,7 +75,10 @@ const podFailover: SettingsGroup = {
     return {
       facts: singleItem(typeof time === "number" ? `${time}s` : time),
       isAtomic: true,
-      send: identity && (() => withAdminClient(dataDir, (client) => writePodFailover(client, seconds))),
+      send:
+        identity &&
+        (() =>
+          withAdminClient(dataDir, (client) => writeSetting(client, clusterSettings.podFailover, seconds))),
     };
   },
 };
@@ -88,12 +89,12 @@ const undoHistory: SettingsGroup = {
   name: "undo-history",
   keys: ["undo-history"],
   check({ "undo-history": time }) {
-    if (time !== undefined && parseRetention(time) === undefined)
-      throw new Error(`the value must be 10m or more, such as 12h or 30d, or "off", not "${time}"`);
+    if (time !== undefined) parseValue(clusterSettings.undoHistory, time);
   },
   prepare({ "undo-history": time }, { dataDir }) {
     if (time === undefined) return unchanged;
-    const send = () => withAdminClient(dataDir, (client) => writeSetting(client, retentionKey, time));
+    const send = () =>
+      withAdminClient(dataDir, (client) => writeSetting(client, clusterSettings.undoHistory, time));
     return { facts: singleItem(time), isAtomic: true, send };
   },
 };
@@ -101,14 +102,15 @@ const undoHistory: SettingsGroup = {
 /** Remains in effect when removed from the file, like `undoHistory`. */
 const volumeTrash: SettingsGroup = {
   ...clusterWide,
-  name: volumeTrashKey,
-  keys: [volumeTrashKey],
-  check({ [volumeTrashKey]: time }) {
-    if (time !== undefined) parseVolumeTrash(time);
+  name: "volume-trash",
+  keys: ["volume-trash"],
+  check({ "volume-trash": time }) {
+    if (time !== undefined) parseValue(clusterSettings.volumeTrash, time);
   },
-  prepare({ [volumeTrashKey]: time }, { dataDir }) {
+  prepare({ "volume-trash": time }, { dataDir }) {
     if (time === undefined) return unchanged;
-    const send = () => withAdminClient(dataDir, (client) => writeSetting(client, volumeTrashKey, time));
+    const send = () =>
+      withAdminClient(dataDir, (client) => writeSetting(client, clusterSettings.volumeTrash, time));
     return { facts: singleItem(time), isAtomic: true, send };
   },
 };
@@ -116,7 +118,10 @@ const volumeTrash: SettingsGroup = {
 /**
  * Remains in effect when removed from the file, because the default depends on the release that created the cluster.
  */
-function toggleGroup(key: typeof auditKey | typeof flowControlKey): SettingsGroup {
+function toggleGroup(
+  key: "audit-log" | "priority-and-fairness",
+  setting: typeof clusterSettings.auditLog,
+): SettingsGroup {
   return {
     ...clusterWide,
     name: key,
@@ -124,7 +129,7 @@ function toggleGroup(key: typeof auditKey | typeof flowControlKey): SettingsGrou
     prepare({ [key]: isOn }, { dataDir }) {
       if (isOn === undefined) return unchanged;
       const state = isOn ? "on" : "off";
-      const send = () => withAdminClient(dataDir, (client) => writeSetting(client, key, state));
+      const send = () => withAdminClient(dataDir, (client) => writeSetting(client, setting, isOn));
       return { facts: singleItem(state), isAtomic: true, send };
     },
   };
@@ -154,6 +159,7 @@ export const clusterGroups = [
   podFailover,
   undoHistory,
   volumeTrash,
-  ...([auditKey, flowControlKey] as const).map(toggleGroup),
+  toggleGroup("audit-log", clusterSettings.auditLog),
+  toggleGroup("priority-and-fairness", clusterSettings.priorityAndFairness),
   addons,
 ];

@@ -5,13 +5,13 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { writeFileAtomic } from "#lib/host/files.ts";
-import { parseRetention } from "./retention.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { ignoreEnoent } from "./segments.ts";
 
 /** Returns undefined if the cluster has never had the setting. */
 export async function readLastSetting(directory: string): Promise<string | undefined> {
   const text = await readFile(join(directory, "retention"), "utf8").catch(ignoreEnoent);
-  return parseRetention(text ?? "") === undefined ? undefined : text;
+  return clusterSettings.undoHistory.type.parse(text ?? "");
 }
 
 export async function writeLastSetting(directory: string, text: string): Promise<void> {

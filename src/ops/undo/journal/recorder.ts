@@ -6,12 +6,13 @@
 import type { Backend, Watch, WatchEvent } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { clusterSettings, retentionMs } from "#kube/contracts/cluster-settings.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { Point } from "../plan/timeline.ts";
 import { readLastSetting, writeLastSetting } from "./last-setting.ts";
 import { encodeRecord, encodeMarker } from "./record.ts";
-import { maxJournalBytes, parseRetention, retentionIn } from "./retention.ts";
-import { Segments } from "./segments.ts";
+import { maxJournalBytes, Segments } from "./segments.ts";
 import { parseObject, toJournalChange } from "./event-filter.ts";
 
 const settingsKey = `/registry/configmaps/${settingsNamespace}/${settingsName}`;
@@ -108,8 +109,9 @@ export class Recorder {
     const { compactRevision } = await backend.status();
     if (this.#closed) return;
     const last = await readLastSetting(directory);
-    this.#setting = retentionIn(kvs[0] && parseObject(kvs[0].value)) ?? last;
-    this.#retentionMs = parseRetention(this.#setting ?? "") ?? (this.#wasRequested ? onDemandRetentionMs : 0);
+    this.#setting = settingIn(kvs[0]?.value, last);
+    const unsetMs = this.#wasRequested ? onDemandRetentionMs : 0;
+    this.#retentionMs = this.#setting === undefined ? unsetMs : retentionMs(this.#setting);
     let end = await this.#segments.open();
     // Drop the journal after a restore, which changes history. etcd's revision then goes back, and Trivet's jumps
     // ahead.
@@ -169,11 +171,7 @@ export class Recorder {
     for (const event of events) {
       const { key, value, modRevision } = event.kv;
       const isPast = modRevision <= pastRevision;
-      if (
-        !isPast &&
-        key === settingsKey &&
-        (retentionIn(parseObject(value)) ?? this.#setting) !== this.#setting
-      ) {
+      if (!isPast && key === settingsKey && settingIn(value, this.#setting) !== this.#setting) {
         void this.#flush();
         this.#restart();
         this.#watch?.cancel();
@@ -232,6 +230,13 @@ export class Recorder {
     this.#watch = undefined;
     this.#takePending();
   }
+}
+
+/** The last valid value outranks the safe one, which could be shorter and would then delete history. */
+function settingIn(configMap: Uint8Array | undefined, last: string | undefined): string | undefined {
+  const data = (configMap && parseObject(configMap))?.["data"] as Record<string, string> | undefined;
+  const { undoHistory } = clusterSettings;
+  return valueIn(data, { ...undoHistory, default: last, safe: last ?? undoHistory.safe });
 }
 
 function isExpired(error: Error | undefined): boolean {

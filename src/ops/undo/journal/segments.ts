@@ -10,6 +10,8 @@ import { hasCode } from "#lib/base/errors.ts";
 import type { Point } from "../plan/timeline.ts";
 import { decodeRecords, encodeMarker } from "./record.ts";
 
+export const maxJournalBytes = 128 << 20;
+
 /**
  * History expires one segment at a time. A segment covers this fraction of the retention time and of the size limit.
  */

@@ -6,7 +6,8 @@
 
 import { configMaps, nodes, pods } from "#node/kubelet/types.ts";
 import type { Pod } from "#node/kubelet/types.ts";
-import { podFailoverKey, podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
 import { deployments, statefulSets } from "#control-plane/controllers/kubernetes.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { template } from "../workload.ts";
@@ -21,7 +22,7 @@ export async function deploy(site: Site): Promise<void> {
   const { world, machines, layout, random } = site;
   if (layout.podFailover)
     await applyConfigMap(site, settingsName, {
-      [podFailoverKey]: String(podFailoverSeconds.newClusterDefault),
+      [clusterSettings.podFailover.key]: String(podFailoverSeconds.newClusterDefault),
     });
   await setFencing(site, layout.fencing);
   await setPinLabel(site, random.pick(machines)!, true);

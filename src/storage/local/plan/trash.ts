@@ -5,7 +5,8 @@ import { configMaps, nodes } from "#control-plane/controllers/kubernetes.ts";
 import type { PersistentVolume, PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
-import { parseVolumeTrash, volumeTrashIn } from "#kube/contracts/volume-trash.ts";
+import { clusterSettings, retentionMs } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
 import { driverName } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { callNode } from "./nodes.ts";
@@ -18,7 +19,9 @@ const retryMs = { unreachable: 10_000, failed: 60_000 };
 /** Returns how long the node keeps the volume's data after it is reclaimed, which may be 0. */
 export function trashRetentionMs(view: View, { metadata }: PersistentVolume): number {
   if (metadata.annotations?.[skipTrashAnnotation] === "true") return 0;
-  return parseVolumeTrash(volumeTrashIn(view.get(configMaps, settingsNamespace, settingsName)?.data));
+  return retentionMs(
+    valueIn(view.get(configMaps, settingsNamespace, settingsName)?.data, clusterSettings.volumeTrash),
+  );
 }
 
 /** Returns annotations for a PVC's new volume. The ephemeral volumes of pods would push valuable data out of the trash. */

@@ -1,0 +1,39 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { clusterSettings } from "./cluster-settings.ts";
+import { valueIn } from "./config-key.ts";
+import type { ConfigKey } from "./config-key.ts";
+
+const all: ConfigKey[] = Object.values(clusterSettings);
+
+test("every declared value can be stored and read back", () => {
+  for (const { key, type, ...values } of all)
+    for (const value of [values.default, values.initial, values.safe].flatMap((each) => each ?? []))
+      assert.equal(type.parse(type.format(value)), value, key);
+});
+
+test("an invalid value leaves protections on, and everything else at its default", () => {
+  for (const text of ["true", "", "OFF", "0s"]) {
+    const changed = all.flatMap((each) => {
+      const value = valueIn({ [each.key]: text }, each);
+      return value === each.default ? [] : [[each.key, value]];
+    });
+    assert.deepEqual(Object.fromEntries(changed), {
+      "audit-log": true,
+      "priority-and-fairness": true,
+      "private-images": true,
+      "huge-page-limits": true,
+      "volume-trash": "24h",
+      "undo-history": "7d",
+    });
+  }
+});
+
+test("canonicalizes the API address, and drops an invalid one so that it cannot end up in a certificate", () => {
+  assert.deepEqual(
+    ["2001:DB8:0::7", "192.0.2.7", "fe80::7%eth0", ""].map((apiAddress) =>
+      valueIn({ apiAddress }, clusterSettings.apiAddress),
+    ),
+    ["2001:db8::7", "192.0.2.7", undefined, undefined],
+  );
+});

@@ -1,0 +1,124 @@
+/** Declares the keys of the ConfigMap kube-system/trivet-settings. */
+import { succeeds } from "#lib/base/errors.ts";
+import { parseRanges } from "#kube/kinds/ip-ranges.ts";
+import { formatIp, parseIp } from "#kube/kinds/ip.ts";
+import { isTimeZone } from "#kube/kinds/time-zone.ts";
+import { parseDurationMs } from "#lib/base/duration.ts";
+import { onOff, textType } from "./config-key.ts";
+import type { ConfigKey } from "./config-key.ts";
+import { isValidPodFailover, podFailoverSeconds } from "./pod-failover.ts";
+import { settingsName, settingsNamespace } from "./settings.ts";
+
+const onInNewClusters = { type: onOff, default: false, initial: true };
+
+export const clusterSettings = {
+  auditLog: setting<boolean>({
+    key: "audit-log",
+    description: "Applies the default audit policy on nodes without audit flags",
+    ...onInNewClusters,
+    safe: true,
+  }),
+  priorityAndFairness: setting<boolean>({
+    key: "priority-and-fairness",
+    description: "Enforces FlowSchemas and priority levels",
+    ...onInNewClusters,
+    safe: true,
+  }),
+  privateImages: setting<boolean>({
+    key: "private-images",
+    description: "Requires pull credentials for a private image even if it is already on the node",
+    ...onInNewClusters,
+    safe: true,
+  }),
+  hugePageLimits: setting<boolean>({
+    key: "huge-page-limits",
+    description: "Denies huge pages to containers that request none",
+    ...onInNewClusters,
+    safe: true,
+  }),
+  volumeTrash: setting<string>({
+    key: "volume-trash",
+    description: "How long nodes keep the data of deleted local volumes",
+    type: textType(
+      'a duration from 1s to 365d, such as 12h or 7d, or "off"',
+      (text) => text === "off" || (retentionMs(text) >= 1000 && retentionMs(text) <= retentionMs("365d")),
+    ),
+    default: "off",
+    initial: "24h",
+    safe: "24h",
+  }),
+  undoHistory: setting<string | undefined>({
+    key: "undo-history",
+    description: "How long changes can be undone; about 5 minutes if unset",
+    type: textType(
+      '10m or more, such as 12h or 30d, or "off"',
+      // Nodes of 0.2.0 do not understand forms such as "900000ms" or ".5h".
+      (text) => text === "off" || (/^(\d+(\.\d+)?[dhms])+$/.test(text) && retentionMs(text) >= 600_000),
+    ),
+    default: undefined,
+    initial: "7d",
+    safe: "7d",
+  }),
+  podFailover: setting<number | undefined>({
+    key: "podFailoverSeconds",
+    description: "How soon the pods of a failed node run elsewhere; about 5 minutes if unset",
+    type: {
+      expected: `a whole number from ${podFailoverSeconds.min} to ${podFailoverSeconds.max}`,
+      parse: (text) => (isValidPodFailover(Number(text)) ? Number(text) : undefined),
+      format: String,
+    },
+    default: undefined,
+  }),
+  apiAddress: setting<string | undefined>({
+    key: "apiAddress",
+    description: "The virtual IP of the API, which a healthy control-plane node holds",
+    type: { expected: "an IP address", parse: canonicalIp, format: String },
+    default: undefined,
+  }),
+  loadBalancerPool: setting<string | undefined>({
+    key: "loadBalancerPool",
+    description: "The addresses of LoadBalancer Services; the nodes' own if unset",
+    type: textType("routable addresses, CIDRs or FIRST-LAST ranges, separated by commas", (text) =>
+      succeeds(() => parseRanges(text)),
+    ),
+    default: undefined,
+  }),
+  cronJobTimeZone: setting<string>({
+    key: "cronjob-time-zone",
+    description: "The time zone of CronJobs without spec.timeZone",
+    type: textType("a time zone such as Europe/Berlin", isTimeZone),
+    default: "UTC",
+  }),
+  nginxRules: setting<boolean>({
+    key: "ingress-nginx-rules",
+    description: "Applies the rules of ingress-nginx that admit requests which release 0.2.0 rejected",
+    ...onInNewClusters,
+  }),
+  customDns: setting<boolean>({
+    key: "coredns-custom",
+    description: "Applies the ConfigMap coredns-custom, which releases before 0.4.0 ignored",
+    ...onInNewClusters,
+  }),
+};
+
+export const customDnsDisabled = `all keys are ignored in this cluster; to apply them, run: ${commandToSet(clusterSettings.customDns, true)}`;
+
+/** Returns the command that changes a setting, for messages. */
+export function commandToSet<T>({ key, type }: ConfigKey<T>, value: NonNullable<T>): string {
+  const patch = JSON.stringify({ data: { [key]: type.format(value) } });
+  return `kubectl -n ${settingsNamespace} patch configmap ${settingsName} -p '${patch}'`;
+}
+
+/** Converts a value of `volumeTrash` or `undoHistory`. Returns 0 for "off". */
+export function retentionMs(text: string): number {
+  return parseDurationMs(text) ?? 0;
+}
+
+function setting<T>(declared: ConfigKey<T>): ConfigKey<T> {
+  return declared;
+}
+
+function canonicalIp(text: string): string | undefined {
+  const ip = parseIp(text);
+  return ip && formatIp(ip);
+}
