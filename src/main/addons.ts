@@ -121,7 +121,10 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
     check: async () => (await checks()).checkReplication,
   },
   storage: {
-    controllers: async () => (await import("#storage/local/plan/controllers.ts")).storageControllers,
+    async controllers() {
+      const { leaderHooks } = await import("#storage/local/replication/plan/hooks.ts");
+      return (await import("#storage/local/plan/controllers.ts")).storageControllers(leaderHooks);
+    },
     check: async () => (await checks()).checkStorage,
   },
 };

@@ -13,6 +13,7 @@ import { adoptOrphan, findOrphan, removeOrphan } from "#storage/local/orphans.ts
 import { formatHandle } from "#storage/local/plan/calls.ts";
 import { formatVolumeSize } from "#storage/local/plan/placement.ts";
 import { findTrashed, purgeVolume } from "#storage/local/trash.ts";
+import { removeCopies } from "#storage/local/replication/admin/end-replication.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { json, printable, table } from "../shared/output.ts";
@@ -77,7 +78,7 @@ export async function remove(
         `Permanently delete ${description}?`,
         `this permanently deletes ${description}: confirm with "--yes"`,
       );
-    await removeOrphan(client, formatHandle(orphan));
+    await removeOrphan(client, formatHandle(orphan), removeCopies);
     context.print(`deleted ${description}`);
   });
 }

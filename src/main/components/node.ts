@@ -233,7 +233,7 @@ function startStorage({
   lifecycle,
   logger,
 }: ComponentContext): ReturnType<typeof nodeStorage> {
-  const replication = {
+  const options = {
     nodeName: identity.name,
     nodeAddress: identity.address,
     failureDomain: identity.failureDomain,
@@ -241,7 +241,11 @@ function startStorage({
     packageDir: paths.replication,
     layout: new VolumeLayout(hostKubeletDir, paths.agent),
     fencing,
+    clock: systemClock,
+    logger,
   };
+  const replication = async () =>
+    (await import("#storage/local/replication/node/hooks.ts")).nodeHooks(options);
   return lifecycle.add("local storage", nodeStorage(paths.storage, logger, replication));
 }
 

@@ -2,7 +2,6 @@
  * Sends storage calls to Trivet's nodes. Volumes are created and filled before any API object refers to them, because on
  * the same machine Trivet can start only after the source has stopped.
  */
-import assert from "node:assert/strict";
 import { existsSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
 import { callNode } from "#storage/local/inventory.ts";
@@ -44,9 +43,7 @@ export function clusterStorage(dataDir: string): Storage {
 export function offlineStorage(dataDir: string): Storage {
   const directory = nodePaths(dataDir).storage;
   const store = storeOf(dataDir);
-  const handler = new StorageCallHandler(store, systemClock, () =>
-    assert.fail("a migration replicates no volume"),
-  );
+  const handler = new StorageCallHandler(store, systemClock);
   let started: Promise<void> | undefined;
   const call: Storage["call"] = async (_node, name, request) => {
     await (started ??= store.start());

@@ -26,7 +26,7 @@ import { timestamp } from "#control-plane/controllers/pod.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
 import { StorageCallHandler } from "#storage/local/node/call-handler.ts";
-import { FakeQuotas, quiet as logger, withoutDrbd } from "#storage/local/node/fakes.test-support.ts";
+import { FakeQuotas, quiet as logger } from "#storage/local/node/fakes.test-support.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import { storageControllers } from "#storage/local/plan/controllers.ts";
@@ -41,6 +41,7 @@ import { retainRestoredData } from "#ops/undo/restored-data.ts";
 import { gatherPlanInputs } from "#ops/undo/plan-inputs.ts";
 import { withVolumeData } from "#ops/undo/volume-trash.ts";
 import { localVolumeTrash } from "#storage/local/trash.ts";
+import { leaderHooks } from "#storage/local/replication/plan/hooks.ts";
 import { SimulatedClock } from "../control-plane/simulated-clock.ts";
 import { SeededRandom } from "../seeded-random.ts";
 
@@ -243,7 +244,7 @@ export class VolumeCluster {
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",
       rootCa: "",
-      moreControllers: storageControllers,
+      moreControllers: storageControllers(leaderHooks),
     });
   }
 
@@ -272,7 +273,7 @@ export class VolumeCluster {
         throw new StatusError("NotFound", "unknown storage call");
       const request = this.isOldRelease ? { ...body, keepForMs: 0 } : body;
       return (await schedule(() =>
-        new StorageCallHandler(this.store, this.#clock, withoutDrbd).handle(call, request),
+        new StorageCallHandler(this.store, this.#clock).handle(call, request),
       )) as never;
     };
     return { ...client, post };

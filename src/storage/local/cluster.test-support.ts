@@ -26,9 +26,10 @@ import type { Event, PersistentVolumeClaim, Resource } from "#control-plane/cont
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
 import { StorageCallHandler } from "./node/call-handler.ts";
-import { FakeQuotas, quiet, withoutDrbd } from "./node/fakes.test-support.ts";
+import { FakeQuotas, quiet } from "./node/fakes.test-support.ts";
 import { VolumeStore } from "./node/store.ts";
 import { storageControllers } from "./plan/controllers.ts";
+import { leaderHooks } from "./replication/plan/hooks.ts";
 
 export class StorageTestCluster {
   readonly client: ApiClient;
@@ -78,12 +79,12 @@ export class StorageTestCluster {
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",
       rootCa: "",
-      moreControllers: [...storageControllers, ...moreControllers],
+      moreControllers: [...storageControllers(leaderHooks), ...moreControllers],
     });
   }
 
   protected handleCall(node: string, call: string, request: unknown): Promise<unknown> {
-    return new StorageCallHandler(this.stores.get(node)!, systemClock, withoutDrbd).handle(call, request);
+    return new StorageCallHandler(this.stores.get(node)!, systemClock).handle(call, request);
   }
 
   async #renewLeases(): Promise<void> {

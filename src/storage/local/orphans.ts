@@ -28,7 +28,6 @@ import { volumeSourceOf } from "./plan/new-volume.ts";
 import { isDeleted, provisionedByAnnotation, reclaimFinalizer } from "./plan/objects.ts";
 import { formatVolumeSize } from "./plan/placement.ts";
 import { snapshotContents, snapshotGroup, snapshots } from "./plan/snapshot-api.ts";
-import { endReplication } from "./replication/admin/end-replication.ts";
 import { takeOutOfTrash } from "./trash.ts";
 
 type Orphan = VolumeEntry & { stored: StoredVolume };
@@ -58,22 +57,19 @@ export async function findOrphan(client: Client, name: string): Promise<Orphan> 
   return { ...entry, stored };
 }
 
-/** Deletes the data, with all its copies. The node rejects the call while a pod uses the volume. */
-export async function removeOrphan(client: Client, name: string): Promise<void> {
-  const { node, id, reference, copy, replication } = await findOrphan(client, name);
+/** Deletes the data, after `removeCopies`. The node rejects the call while a pod uses the volume, or for a current copy. */
+export async function removeOrphan(
+  client: Client,
+  name: string,
+  removeCopies?: (client: Client, orphan: VolumeEntry) => Promise<void>,
+): Promise<void> {
+  const orphan = await findOrphan(client, name);
+  const { node, id, reference } = orphan;
   if (reference !== undefined)
     throw new Error(
       `${name} is the data of ${titleOf(reference.object)}: adopt it, or delete that object first`,
     );
-  if (replication !== undefined && copy !== "leftover") {
-    if (replication.status?.phase === "Verifying")
-      throw new Error(
-        `${name} is being verified: start its nodes, or adopt it and run "trivet volumes promote"`,
-      );
-    const primary = await endReplication(client, id);
-    if (primary && (await find(client, nodes, { name: primary })))
-      await callNodeUntilDone(client, primary, "remove", { id });
-  }
+  await removeCopies?.(client, orphan);
   await callNodeUntilDone(client, node, "remove", { id });
 }
 

@@ -8,12 +8,11 @@ import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import type { Clock } from "#lib/base/ports.ts";
-import { validate } from "#lib/base/validate.ts";
-import { accessModesSchema, copyTemplateSchema, isVolumeId } from "../plan/calls.ts";
+import { accessModesSchema, isVolumeId } from "../plan/calls.ts";
 import type { CallResponse, NewVolume, Placement } from "../plan/calls.ts";
 import { parsePlacement } from "../plan/placement.ts";
 import type { VolumeStore } from "./store.ts";
-import type { NodeReplication } from "../replication/node/node-replication.ts";
+import type { NodeHooks } from "../replication-hooks.ts";
 
 /** How long a call waits before it responds with "working". This is well within the caller's deadline. */
 const responseTimeoutMs = 4000;
@@ -29,11 +28,11 @@ interface Job {
 export class StorageCallHandler {
   readonly #store: VolumeStore;
   readonly #clock: Clock;
-  readonly #replication: () => Promise<NodeReplication>;
+  readonly #replication: NodeHooks | undefined;
   /** Running operations, and failures that have been neither reported nor expired. */
   readonly #jobs = new Map<string, Job>();
 
-  constructor(store: VolumeStore, clock: Clock, replication: () => Promise<NodeReplication>) {
+  constructor(store: VolumeStore, clock: Clock, replication?: NodeHooks) {
     this.#replication = replication;
     this.#store = store;
     this.#clock = clock;
@@ -57,7 +56,8 @@ export class StorageCallHandler {
   }
 
   #startJob(call: string, request: JsonObject): Job {
-    const response = this.#dispatch(call, request).then(
+    const dispatch = (): Promise<unknown> => this.#dispatch(call, request);
+    const response = (this.#replication?.handleCall(call, request, dispatch) ?? dispatch()).then(
       (result = null): CallResponse<unknown> => {
         // Do not cache a success: the volume may be removed before the next call.
         job.expiresMs = 0;
@@ -75,10 +75,9 @@ export class StorageCallHandler {
 
   #dispatch(call: string, request: JsonObject): Promise<unknown> {
     const store = this.#store;
-    const owner = typeof request["owner"] === "string" ? request["owner"] : "";
     switch (call) {
       case "room":
-        return this.#capacity(parseRequestPlacement(request));
+        return store.capacity(parseRequestPlacement(request));
       case "open":
         return store.open(parseId(request), false, []);
       case "close":
@@ -88,7 +87,7 @@ export class StorageCallHandler {
       case "inventory":
         return store.inventory();
       case "remove":
-        return this.#remove(parseId(request), parseKeepFor(request));
+        return store.remove(parseId(request), parseKeepFor(request));
       case "untrash":
         return store.untrash(parseId(request));
       case "purge":
@@ -96,75 +95,36 @@ export class StorageCallHandler {
       case "grow":
         return store.grow(parseId(request), parseSize(request));
       case "snapshot":
-        return store.snapshot({ id: parseId(request), owner, source: parseId(request, "source") });
-      case "create":
-        return this.#create({
+        return store.snapshot({
           id: parseId(request),
-          owner,
-          accessModes: parseAccessModes(request),
-          placement: parseRequestPlacement(request),
-          sizeBytes: parseSize(request),
-          isBlock: request["isBlock"] === true,
-          ...("source" in request && { source: parseId(request, "source") }),
+          owner: parseOwner(request),
+          source: parseId(request, "source"),
         });
-      default: {
-        const handle = parseReplicationCall(call, request);
-        return this.#replication().then(handle);
-      }
+      case "create":
+        return store.create(parseNewVolume(request));
+      default:
+        throw new StatusError("NotFound", `unknown storage call "${call}"`);
     }
   }
-
-  async #capacity(placement: Placement): Promise<number> {
-    if (placement.replicas) await (await this.#replication()).prepare();
-    return this.#store.capacity(placement);
-  }
-
-  async #create(request: NewVolume): Promise<unknown> {
-    return request.placement.replicas
-      ? (await this.#replication()).create(request)
-      : this.#store.create(request);
-  }
-
-  /** The trash holds only local volumes, so a copy whose data is to be kept remains as an orphan. */
-  async #remove(id: string, keepForMs: number): Promise<void> {
-    if (!(await this.#store.inspect(id))?.isCopy) await this.#store.remove(id, keepForMs);
-    else if (keepForMs === 0) await (await this.#replication()).remove(id);
-  }
 }
 
-function parseReplicationCall(
-  call: string,
-  request: JsonObject,
-): (replication: NodeReplication) => Promise<unknown> {
-  switch (call) {
-    case "prepareReplication":
-      return (replication) => replication.prepare();
-    case "checkReplicable":
-      return (replication) => replication.checkReplicable(parseId(request));
-    case "replicate":
-      return (replication) =>
-        replication.replicate({ id: parseId(request), epoch: Number(request["epoch"]) || 1 });
-    case "unreplicate":
-      return (replication) => replication.unreplicate(parseId(request));
-    case "describeCopy":
-      return (replication) => replication.describeCopy(parseId(request));
-    case "removeCopy":
-      return (replication) => replication.remove(parseId(request));
-    case "hasSharedMount":
-      return async (replication) => (await replication.sharing()).hasMount(parseId(request));
-    case "createCopy":
-      return (replication) =>
-        replication.createCopy({
-          id: parseId(request),
-          placement: parseRequestPlacement(request),
-          template: validate(copyTemplateSchema, request["template"], "copy template"),
-        });
-    default:
-      throw new StatusError("NotFound", `unknown storage call "${call}"`);
-  }
+export function parseNewVolume(request: JsonObject): NewVolume {
+  return {
+    id: parseId(request),
+    owner: parseOwner(request),
+    accessModes: parseAccessModes(request),
+    placement: parseRequestPlacement(request),
+    sizeBytes: parseSize(request),
+    isBlock: request["isBlock"] === true,
+    ...("source" in request && { source: parseId(request, "source") }),
+  };
 }
 
-function parseId(request: JsonObject, field = "id"): string {
+function parseOwner({ owner }: JsonObject): string {
+  return typeof owner === "string" ? owner : "";
+}
+
+export function parseId(request: JsonObject, field = "id"): string {
   const id = request[field];
   if (isVolumeId(id)) return id;
   throw new StatusError("BadRequest", `"${field}" is not a valid volume id`);
@@ -180,13 +140,13 @@ function parseAccessModes({ accessModes }: JsonObject): string[] | undefined {
   throw new StatusError("BadRequest", '"accessModes" must be a list of strings');
 }
 
-function parseKeepFor({ keepForMs = 0 }: JsonObject): number {
+export function parseKeepFor({ keepForMs = 0 }: JsonObject): number {
   if (typeof keepForMs === "number" && Number.isFinite(keepForMs) && keepForMs >= 0) return keepForMs;
   throw new StatusError("BadRequest", '"keepForMs" must be a non-negative number');
 }
 
 /** Validates the request's `placement`, which holds the parameters of a StorageClass. */
-function parseRequestPlacement({ placement }: JsonObject): Placement {
+export function parseRequestPlacement({ placement }: JsonObject): Placement {
   const entries = Object.entries(isObject(placement) ? placement : {}).filter(([, value]) => value !== 1);
   const parsed = parsePlacement(Object.fromEntries(entries.map(([key, value]) => [key, String(value)])));
   if (typeof parsed === "string") throw new StatusError("BadRequest", parsed);

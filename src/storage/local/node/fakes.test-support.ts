@@ -13,5 +13,3 @@ export class FakeQuotas implements Quotas {
     else this.limits.set(project, sizeBytes);
   }
 }
-
-export const withoutDrbd = () => Promise.reject(new Error("the kernel has no DRBD"));

@@ -8,9 +8,7 @@ import { StorageCallHandler } from "./call-handler.ts";
 import { localPlugin } from "./plugin.ts";
 import { VolumeStore } from "./store.ts";
 import type { StoreOptions } from "./store.ts";
-import type { NodeReplication, ReplicationOptions } from "../replication/node/node-replication.ts";
-import { sharedPlugin } from "../replication/sharing/plugin.ts";
-import { hasRecords, runDirectoryOf } from "../replication/sharing/run-directory.ts";
+import type { NodeHooks } from "../replication-hooks.ts";
 
 export interface NodeStorage {
   store: VolumeStore;
@@ -20,33 +18,28 @@ export interface NodeStorage {
   close(): Promise<void>;
 }
 
-export async function startNodeStorage(options: StoreOptions & ReplicationOptions): Promise<NodeStorage> {
-  let loading: Promise<NodeReplication> | undefined;
-  async function loadReplication(): Promise<NodeReplication> {
-    const { NodeReplication } = await import("../replication/node/node-replication.ts");
-    const loaded = new NodeReplication({ ...options, store });
-    await loaded.start();
-    return loaded;
-  }
-  const replication = (): Promise<NodeReplication> => (loading ??= loadReplication());
-  const store = new VolumeStore({
-    ...options,
-    resizeCopy: async (volume) => (await replication()).resize(volume),
-  });
+/** The hooks, with the life cycle of what is behind them. */
+export interface ReplicationService extends NodeHooks {
+  start(store: VolumeStore): Promise<void>;
+  /** Returns a volume plugin that takes precedence over the local one. */
+  plugin(context: VolumeContext): VolumePlugin;
+  close(): Promise<void>;
+}
+
+export async function startNodeStorage(
+  options: StoreOptions,
+  replication: ReplicationService,
+): Promise<NodeStorage> {
+  const store = new VolumeStore({ ...options, replication });
   await store.start();
   store.trash.startSweeping();
-  if ((await store.list()).some(({ isCopy }) => isCopy)) await replication();
-  const sharing = async () => (await replication()).sharing();
-  if (hasRecords(runDirectoryOf(options.packageDir))) (await sharing()).activate();
+  await replication.start(store);
   const handler = new StorageCallHandler(store, options.clock, replication);
   return {
     store,
     handleCall: (call, request) => handler.handle(call, request),
     freeDisk: (directory) => store.trash.purgeOldest({ directory }, "the node is low on disk space"),
-    plugins: (context) => [
-      sharedPlugin(sharing, context),
-      localPlugin(store, { load: replication, ifLoaded: () => loading }, context),
-    ],
-    close: async () => (await loading)?.close(),
+    plugins: (context) => [replication.plugin(context), localPlugin(store, replication, context)],
+    close: () => replication.close(),
   };
 }

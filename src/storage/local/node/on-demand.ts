@@ -3,23 +3,25 @@ import { readdir } from "node:fs/promises";
 import type { Logger } from "#lib/base/ports.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
-import type { NodeStorage } from "./node-storage.ts";
+import type { NodeStorage, ReplicationService } from "./node-storage.ts";
 import { callsPath } from "../plan/calls.ts";
 import type { VolumeContext } from "#node/volumes/context.ts";
-import type { ReplicationOptions } from "../replication/node/node-replication.ts";
 
-export function nodeStorage(directory: string, logger: Logger, replication: ReplicationOptions) {
+export function nodeStorage(
+  directory: string,
+  logger: Logger,
+  loadReplication: () => Promise<ReplicationService>,
+) {
   let started: Promise<NodeStorage> | undefined;
-  async function load(): Promise<NodeStorage> {
+  async function start(): Promise<NodeStorage> {
     const { startNodeStorage } = await import("./node-storage.ts");
-    started ??= startNodeStorage({ ...replication, directory, clock: systemClock, logger }).catch(
-      (error: unknown) => {
-        started = undefined;
-        throw error;
-      },
-    );
-    return started;
+    return startNodeStorage({ directory, clock: systemClock, logger }, await loadReplication());
   }
+  const load = (): Promise<NodeStorage> =>
+    (started ??= start().catch((error: unknown) => {
+      started = undefined;
+      throw error;
+    }));
   // Load at start-up, because disk images must be preallocated even if no pod uses them.
   readdir(directory)
     .then((names) => (names.length > 0 ? load() : undefined), ignoreErrorCodes("ENOENT"))

@@ -9,23 +9,17 @@ import type { MountRequest, VolumePlugin } from "#node/volumes/plugin.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import { driverName, localPluginName, parseHandle } from "../plan/calls.ts";
 import type { VolumeStore } from "./store.ts";
-import type { NodeReplication } from "../replication/node/node-replication.ts";
-
-interface LazyReplication {
-  load(): Promise<NodeReplication>;
-  ifLoaded(): Promise<NodeReplication> | undefined;
-}
+import type { NodeHooks } from "../replication-hooks.ts";
 
 export function localPlugin(
   store: VolumeStore,
-  replication: LazyReplication,
+  replication: NodeHooks,
   { layout, nodeName }: VolumeContext,
 ): VolumePlugin<string> {
   async function open({ handle: id, spec, isBlock, mountOptions }: MountRequest<string>): Promise<string> {
-    if (isReplicated(spec.persistent?.volume) || (await replication.ifLoaded())?.hasCopy(id))
-      await (await replication.load()).waitUntilServing(id);
+    await replication.beforeMount(id, spec.persistent?.volume);
     const source = await store.open(id, isBlock, mountOptions);
-    (await replication.ifLoaded())?.refresh(id);
+    replication.onMountChange(id);
     return source;
   }
 
@@ -59,7 +53,7 @@ export function localPlugin(
 
     async unstage(id) {
       await store.close(id);
-      (await replication.ifLoaded())?.refresh(id);
+      replication.onMountChange(id);
     },
 
     async checkHealth({ handle, mountOptions }) {

@@ -7,14 +7,11 @@ import type { Logger } from "#lib/base/ports.ts";
 import { canonicalPath } from "#lib/host/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { isMountedDirectory } from "#lib/host/host-mounts.ts";
-import { nodePaths } from "#cluster/state/paths.ts";
 import { formatVolumeSize } from "../plan/placement.ts";
 import { thaw } from "./disks.ts";
 import { hostTools } from "./tools.ts";
 import type { Volume } from "./volume-records.ts";
 import { VolumeStore } from "./store.ts";
-import { shutDownCopies } from "../replication/node/shut-down.ts";
-import { shutDownSharing } from "../replication/sharing/shut-down.ts";
 
 /**
  * Returns one line per volume and snapshot, with its owner and the effect that removing the node has on it. A volume in
@@ -47,17 +44,9 @@ export async function thawVolumes(dataDir: string): Promise<void> {
   for (const volume of await storeOf(dataDir).list()) await thaw(hostTools, volume);
 }
 
-export function stopSharedVolumes(dataDir: string): Promise<void> {
-  return shutDownSharing(storeOf(dataDir), nodePaths(dataDir));
-}
-
 /** Unmounts and detaches all volumes. The node and its pods must have stopped. */
 export async function closeVolumes(dataDir: string): Promise<void> {
-  const store = storeOf(dataDir);
-  // Abandoning a copy must not complete the writes of NFS clients.
-  await stopSharedVolumes(dataDir);
-  await shutDownCopies(store, nodePaths(dataDir).replication);
-  await store.closeAll(() => false);
+  await storeOf(dataDir).closeAll(() => false);
 }
 
 /**

@@ -1,23 +1,20 @@
 /**
- * Extends the image medium to images that are copies of a replicated volume. Those are written only through their DRBD
+ * Extends the image medium to images that are copies of a replicated volume. Those are written only through their
  * device, and read only on the node that serves the volume.
  */
-import { constants, open, readFile } from "node:fs/promises";
-import { basename } from "node:path";
-import { waitUntil } from "#lib/async/wait.ts";
+import { constants, open } from "node:fs/promises";
 import { hasCode } from "#lib/base/errors.ts";
-import { drbdDevicePath, isServing } from "../replication/node/drbd-status.ts";
+import type { NodeHooks } from "../replication-hooks.ts";
 import type { DiskMedium } from "./disks.ts";
 import type { Volume } from "./volume-records.ts";
 
-/** The primary learns the size of the secondary's image in the background. */
-const resizeWait = { timeoutMs: 10_000, intervalMs: 100 };
-
-export function withReplicatedImages(
-  images: DiskMedium,
-  resize: ((volume: Volume) => Promise<void>) | undefined,
-): DiskMedium {
+export function withReplicatedImages(images: DiskMedium, replication: NodeHooks | undefined): DiskMedium {
   const isCopy = ({ drbdMinor }: Volume): boolean => drbdMinor !== undefined;
+  function servingDeviceOf(volume: Volume): string {
+    const device = replication?.deviceOf(volume);
+    if (device !== undefined) return device;
+    throw new Error(`this node does not serve replicated volume ${volume.id}; see "trivet volumes"`);
+  }
   return {
     ...images,
     path: (volume) => (isCopy(volume) ? servingDeviceOf(volume) : images.path(volume)),
@@ -34,20 +31,9 @@ export function withReplicatedImages(
     async extendCopy(volume) {
       const imageBytes = volume.diskBytes ?? volume.sizeBytes;
       await images.extend(volume, imageBytes);
-      // A copy that was the secondary during an expansion finds its device already grown.
-      const hasGrown = async () => (await deviceBytes(drbdDevicePath(volume.drbdMinor!))) >= imageBytes;
-      if (await hasGrown()) return isServing(volume.drbdMinor!);
-      await resize?.(volume);
-      if (!isServing(volume.drbdMinor!)) return false;
-      if (await waitUntil(hasGrown, resizeWait)) return true;
-      throw new Error("the volume's other copy has not been expanded");
+      return (await replication?.growDevice(volume, imageBytes)) === true;
     },
   };
-}
-
-function servingDeviceOf({ id, drbdMinor }: Volume): string {
-  if (drbdMinor !== undefined && isServing(drbdMinor)) return drbdDevicePath(drbdMinor);
-  throw new Error(`this node does not serve replicated volume ${id}; see "trivet volumes"`);
 }
 
 /** A file system claims its device, in whichever mount namespace it is mounted. */
@@ -59,8 +45,4 @@ async function isMounted(device: string): Promise<boolean> {
     if (hasCode(error, "EBUSY")) return true;
     throw error;
   }
-}
-
-async function deviceBytes(device: string): Promise<number> {
-  return Number(await readFile(`/sys/block/${basename(device)}/size`, "utf8")) * 512;
 }

@@ -11,7 +11,7 @@ import type { TestContext } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { NewVolume } from "../plan/calls.ts";
 import { mebibyte, parsePlacement, remainingCapacity } from "../plan/placement.ts";
-import { FakeQuotas, quiet, withoutDrbd } from "./fakes.test-support.ts";
+import { FakeQuotas, quiet } from "./fakes.test-support.ts";
 import { StorageCallHandler } from "./call-handler.ts";
 import { deleteVolumes, describeVolumeRemoval } from "./removal.ts";
 import { VolumeStore } from "./store.ts";
@@ -247,7 +247,7 @@ test("logical volumes are created, copied, expanded, and erased before their spa
 
 test("a creation is reported as failed only if it left nothing behind", async (t) => {
   const lvm = new FakeLvm();
-  const handler = new StorageCallHandler((await setUp(t, { tools: lvm })).store, systemClock, withoutDrbd);
+  const handler = new StorageCallHandler((await setUp(t, { tools: lvm })).store, systemClock);
   const request = newVolume("one", 20, { isBlock: true, placement: { ...plain, volumeGroup: "disks" } });
   const create = async (failing: string[]) => {
     lvm.failing = failing;
@@ -266,7 +266,7 @@ test("a creation is reported as failed only if it left nothing behind", async (t
 });
 
 test("a call cannot inject a path or a command-line option", async (t) => {
-  const handler = new StorageCallHandler((await setUp(t)).store, systemClock, withoutDrbd);
+  const handler = new StorageCallHandler((await setUp(t)).store, systemClock);
   for (const id of ["../pki", "", "-f", "a/b", 7])
     await assert.rejects(handler.handle("remove", { id }), /not a valid volume id/);
   await assert.rejects(

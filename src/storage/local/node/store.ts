@@ -34,6 +34,7 @@ import { Trash } from "./trash.ts";
 import type { VolumeRecord } from "./volume-record.ts";
 import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
 import { withReplicatedImages } from "./replicated-images.ts";
+import type { NodeHooks } from "../replication-hooks.ts";
 
 export interface StoreOptions {
   directory: string;
@@ -41,8 +42,8 @@ export interface StoreOptions {
   logger: Logger;
   tools?: Tools;
   quotas?: Quotas;
-  /** Called after the image of a replicated volume's copy has grown. */
-  resizeCopy?: (volume: Volume) => Promise<void>;
+  /** Without these hooks, the store refuses access to the copies of replicated volumes. */
+  replication?: NodeHooks;
 }
 
 /**
@@ -72,7 +73,7 @@ export class VolumeStore {
     const backends = {
       none: directoryBackend,
       quota: directoryBackend,
-      image: createDiskBackend(tools, withReplicatedImages(createImageMedium(tools), options.resizeCopy)),
+      image: createDiskBackend(tools, withReplicatedImages(createImageMedium(tools), options.replication)),
       lvm: createDiskBackend(tools, createLvmMedium(tools)),
     };
     this.#options = options;

@@ -8,17 +8,13 @@ import { volumeLifecycleController } from "./volume-lifecycle.ts";
 import { provisionerController } from "./provisioner.ts";
 import { setupController } from "./setup.ts";
 import { snapshotController } from "./snapshotter.ts";
-import { replicatedVolumeController } from "../replication/plan/controller.ts";
-import { nodeSupportController } from "../replication/plan/node-support.ts";
-import { replicationSetupController } from "../replication/plan/setup.ts";
+import type { LeaderHooks } from "../replication-hooks.ts";
 
-export const storageControllers: readonly Controller[] = [
+export const storageControllers = (replication: LeaderHooks): Controller[] => [
   setupController,
   capacityController,
-  provisionerController,
-  volumeLifecycleController,
+  provisionerController(replication),
+  volumeLifecycleController(replication),
   snapshotController,
-  replicationSetupController,
-  nodeSupportController,
-  replicatedVolumeController,
+  ...replication.controllers,
 ];

@@ -15,7 +15,7 @@ import type { Handle } from "./calls.ts";
 import { callNode, retryWithBackoff } from "./nodes.ts";
 import { requestedBytes } from "./objects.ts";
 import { formatVolumeSize } from "./placement.ts";
-import { growCopies } from "../replication/plan/expansion.ts";
+import type { LeaderHooks } from "../replication-hooks.ts";
 
 const conditionTypes = ["Resizing", "FileSystemResizePending", "ControllerResizeError"];
 const pendingMessage = "Waiting for user to (re-)start a pod to finish file system resize of volume on node.";
@@ -24,6 +24,7 @@ const pendingCheckMs = 60_000;
 
 export function* expand(
   view: View,
+  replication: LeaderHooks,
   volume: PersistentVolume,
   claim: PersistentVolumeClaim,
   { node, id }: Handle,
@@ -37,7 +38,7 @@ export function* expand(
   if (isNew)
     yield* record(claim, "Normal", "Resizing", `External resizer is resizing volume ${keyOf(volume)}`);
   const outcome = isReplicated(volume)
-    ? yield* growCopies(view, { id, sizeBytes })
+    ? yield* replication.growCopies(view, { id, sizeBytes })
     : yield* callNode(view, node, "grow", { id, sizeBytes });
   if (outcome.state === "working") return yield* updateResizeStatus(claim, nowMs, { type: "Resizing" });
   if (outcome.state !== "done") {

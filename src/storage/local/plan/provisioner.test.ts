@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { pods } from "#control-plane/controllers/kubernetes.ts";
 import { World } from "#control-plane/controllers/transcript.test-support.ts";
 import { provisionerController } from "./provisioner.ts";
+import { leaderHooks } from "../replication/plan/hooks.ts";
 
 test("a PVC is reconciled when another scheduler binds its pod, but not on later pod updates", () => {
   const world = new World();
@@ -11,7 +12,9 @@ test("a PVC is reconciled when another scheduler binds its pod, but not on later
   const spec = { containers: [], volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] };
   const waiting = world.put(pods, { metadata, spec });
   const bound = world.put(pods, { metadata, spec: { ...spec, nodeName: "a" } });
-  const trigger = provisionerController.triggers.find(({ resource }) => resource.plural === pods.plural)!;
+  const trigger = provisionerController(leaderHooks).triggers.find(
+    ({ resource }) => resource.plural === pods.plural,
+  )!;
   assert.deepEqual([...trigger.keys(bound, world)], ["shop/data"]);
   assert.equal(trigger.when!(bound, waiting), true);
   assert.equal(trigger.when!(bound, bound), false);

@@ -30,7 +30,6 @@ import type {
 } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { claimKeysOfPod } from "#control-plane/controllers/pod.ts";
-import { allowsManyNodes, replicatedStorageAddonName } from "#kube/kinds/storage/replicated-volume.ts";
 import { publishedCapacity } from "./capacity.ts";
 import { driverName } from "./calls.ts";
 import type { Handle, Placement } from "./calls.ts";
@@ -47,7 +46,7 @@ import {
 } from "./objects.ts";
 import { parsePlacement } from "./placement.ts";
 import { dataSourceOf, resolveDataSource } from "./sources.ts";
-import { ensureTwoCopies, ensureUnreplicated, replicatedVolumes } from "../replication/plan/resources.ts";
+import type { LeaderHooks } from "../replication-hooks.ts";
 
 const finalizer = `${driverName}/provisioning`;
 /**
@@ -59,7 +58,7 @@ const clearAttempt = { finalizers: { [finalizer]: false }, annotations: { [attem
 /** Data sources are polled, because snapshots are not in the controllers' cache. */
 const sourceCheckMs = 2000;
 
-export const provisionerController: Controller = {
+export const provisionerController = (replication: LeaderHooks): Controller => ({
   name: "local-storage-provisioner",
   eventSource: driverName,
   triggers: [
@@ -70,7 +69,7 @@ export const provisionerController: Controller = {
     on(pods, claimKeysOfPod, (pod, old) => !old?.spec.nodeName && Boolean(pod?.spec.nodeName)),
   ],
   reads: [persistentVolumes],
-  writes: [persistentVolumeClaims, persistentVolumes, replicatedVolumes],
+  writes: [persistentVolumeClaims, persistentVolumes, ...replication.writes],
   concurrency: 8,
   backoff,
   *plan(view, key, nowMs) {
@@ -86,13 +85,14 @@ export const provisionerController: Controller = {
     )
       yield* updateMetadata(persistentVolumeClaims, claim, clearAttempt);
     else if (storageClass === undefined || isDeleted(claim) || claim.spec.volumeName)
-      yield* cleanUpAttempt(view, claim);
-    else yield* provision(view, claim, storageClass, nowMs);
+      yield* cleanUpAttempt(view, replication, claim);
+    else yield* provision(view, replication, claim, storageClass, nowMs);
   },
-};
+});
 
 function* provision(
   view: View,
+  replication: LeaderHooks,
   claim: PersistentVolumeClaim,
   storageClass: StorageClass,
   nowMs: number,
@@ -107,6 +107,8 @@ function* provision(
     );
   const placement = placementFor(view, claim, storageClass);
   if (typeof placement === "string") return yield* warn(claim, storageClass, placement);
+  const refusal = placement.replicas && replication.refusalOf(view, claim);
+  if (refusal !== undefined) return yield* warn(claim, storageClass, refusal);
   const source = dataSource && (yield* resolveDataSource(view, claim.metadata.namespace ?? "", dataSource));
   if (typeof source === "string") {
     yield* warn(claim, storageClass, source);
@@ -128,9 +130,11 @@ function* provision(
   }
   const attemptedNode = claim.metadata.annotations?.[attemptedNodeAnnotation];
   const clean =
-    attemptedNode === undefined || attemptedNode === nodeName ? claim : yield* cleanUpAttempt(view, claim);
+    attemptedNode === undefined || attemptedNode === nodeName
+      ? claim
+      : yield* cleanUpAttempt(view, replication, claim);
   if (clean !== undefined)
-    yield* createVolume(view, clean, { storageClass, placement, nodeName, source, nowMs });
+    yield* createVolume(view, clean, { storageClass, placement, nodeName, source, replication, nowMs });
 }
 
 interface ProvisionRequest {
@@ -138,15 +142,16 @@ interface ProvisionRequest {
   placement: Placement;
   nodeName: string;
   source: Handle | undefined;
+  replication: LeaderHooks;
   nowMs: number;
 }
 
 function* createVolume(view: View, original: PersistentVolumeClaim, request: ProvisionRequest): Plan {
-  const { storageClass, placement, nodeName, source, nowMs } = request;
+  const { storageClass, placement, nodeName, source, replication, nowMs } = request;
   const node = view.get(nodes, undefined, nodeName);
   if (node === undefined) {
     yield* warn(original, storageClass, `node "${nodeName}" does not exist`);
-    const clean = yield* cleanUpAttempt(view, original);
+    const clean = yield* cleanUpAttempt(view, replication, original);
     return clean && (yield* reschedule(clean));
   }
   const claim = yield* updateMetadata(persistentVolumeClaims, original, {
@@ -175,7 +180,8 @@ function* createVolume(view: View, original: PersistentVolumeClaim, request: Pro
     if (outcome.state === "failed" && canReschedule) return yield* reschedule(claim);
     retryWithBackoff(outcome.message);
   }
-  if (outcome.result.isCopy && !(yield* ensureTwoCopies(claim, { node: nodeName, id }, nowMs))) return;
+  if (outcome.result.isCopy && !(yield* replication.ensureTwoCopies(claim, { node: nodeName, id }, nowMs)))
+    return;
   yield* create(persistentVolumes, persistentVolumeOf(claim, storageClass, node, outcome.result));
   yield* record(claim, "Normal", "ProvisioningSucceeded", `Successfully provisioned volume ${id}`);
   yield* record(claim, ...enforcementEvent(nodeName, outcome.result));
@@ -189,9 +195,13 @@ function* reschedule(claim: PersistentVolumeClaim): Plan {
 }
 
 /** Removes the volume of an abandoned attempt. Returns undefined while the node is still removing it. */
-function* cleanUpAttempt(view: View, claim: PersistentVolumeClaim): Plan<PersistentVolumeClaim | undefined> {
+function* cleanUpAttempt(
+  view: View,
+  replication: LeaderHooks,
+  claim: PersistentVolumeClaim,
+): Plan<PersistentVolumeClaim | undefined> {
   const node = claim.metadata.annotations?.[attemptedNodeAnnotation];
-  if (node !== undefined && !(yield* ensureUnreplicated(volumeNameOf(claim)))) return undefined;
+  if (node !== undefined && !(yield* replication.ensureUnreplicated(volumeNameOf(claim)))) return undefined;
   if (node !== undefined && view.get(nodes, undefined, node) !== undefined) {
     const outcome = yield* callNode(view, node, "remove", { id: volumeNameOf(claim) });
     if (outcome.state === "working") return undefined;
@@ -206,10 +216,6 @@ function placementFor(
   { parameters }: StorageClass,
 ): Placement | string {
   if (!isAddonEnabled(view, "storage")) return 'the add-on is disabled: run "trivet enable storage"';
-  if (parameters?.["replicas"] === "2" && !isAddonEnabled(view, replicatedStorageAddonName))
-    return `the add-on is disabled: run "trivet enable ${replicatedStorageAddonName}"`;
-  if (parameters?.["replicas"] === "2" && claim.spec.volumeMode === "Block" && allowsManyNodes(claim.spec))
-    return "a replicated block volume is available on only one node at a time: use ReadWriteOnce, or volumeMode Filesystem";
   return claim.spec.selector === undefined ? parsePlacement(parameters) : "claim Selector is not supported";
 }
 

@@ -38,14 +38,14 @@ import {
   reclaimFinalizer,
 } from "./objects.ts";
 import { keepOutOfTrash, trashRetentionMs } from "./trash.ts";
-import { ensureUnreplicated, replicatedVolumes } from "../replication/plan/resources.ts";
+import type { LeaderHooks } from "../replication-hooks.ts";
 
 /** A NotReady node is reported only after this time, which is longer than a reboot. */
 const nodeDownGraceMs = 300_000;
 /** Warnings are repeated, because events expire after an hour. */
 const eventRepeatMs = 1_800_000;
 
-export const volumeLifecycleController: Controller = {
+export const volumeLifecycleController = (replication: LeaderHooks): Controller => ({
   name: "local-storage-keeper",
   eventSource: driverName,
   triggers: [
@@ -55,14 +55,14 @@ export const volumeLifecycleController: Controller = {
     on(pods, growingVolumesOf, (now, old) => now?.status.phase !== old?.status.phase),
   ],
   reads: [configMaps],
-  writes: [persistentVolumes, persistentVolumeClaims, replicatedVolumes],
+  writes: [persistentVolumes, persistentVolumeClaims, ...replication.writes],
   concurrency: 8,
   backoff,
   *plan(view, name, nowMs) {
     const volume = view.get(persistentVolumes, undefined, name);
     const handle = handleOf(volume);
     if (volume === undefined || handle === undefined) return;
-    if (shouldReclaim(volume)) return yield* reclaim(view, name, handle);
+    if (shouldReclaim(volume)) return yield* reclaim(view, replication, name, handle);
     const { claimRef, persistentVolumeReclaimPolicy: policy } = volume.spec;
     if (isDeleted(volume) && (claimRef?.uid === undefined || policy !== "Delete" || !isProvisioned(volume)))
       return void (yield* updateMetadata(persistentVolumes, volume, {
@@ -74,16 +74,20 @@ export const volumeLifecycleController: Controller = {
     // The replicated volume controller reports on the nodes of its volumes.
     const checked = isReplicated(volume) ? volume : yield* checkNode(view, volume, claim, handle, nowMs);
     if (checked !== undefined && claim.status.phase === "Bound")
-      yield* expand(view, checked, claim, handle, nowMs);
+      yield* expand(view, replication, checked, claim, handle, nowMs);
   },
-};
+});
 
-function* reclaim(view: View, name: string, { node, id }: Handle): Plan {
+function* reclaim(view: View, replication: LeaderHooks, name: string, { node, id }: Handle): Plan {
   // Bypass the cache, because a node also accepts calls from a former leader, whose cache may have missed a change to
   // Retain.
   const volume = yield* find(persistentVolumes, undefined, name);
   if (volume === undefined || !shouldReclaim(volume)) return;
-  if (isReplicated(volume) && (!(yield* ensureUnreplicated(id)) || handleOf(volume)?.node !== node)) return;
+  if (
+    isReplicated(volume) &&
+    (!(yield* replication.ensureUnreplicated(id)) || handleOf(volume)?.node !== node)
+  )
+    return;
   if (view.get(nodes, undefined, node) === undefined) {
     const message = `Node "${node}" is no longer in the cluster, so the data was not deleted from its disk`;
     yield* record(volume, "Warning", "VolumeAbandoned", message);

@@ -15,7 +15,8 @@ import {
 import { crds } from "../plan/crds.ts";
 import { nodeAffinityFor } from "../plan/new-volume.ts";
 import { ReplicationTestCluster as Cluster } from "./cluster.test-support.ts";
-import { ensureTwoCopies, replicatedVolumes } from "./plan/resources.ts";
+import { leaderHooks } from "./plan/hooks.ts";
+import { replicatedVolumes } from "./plan/resources.ts";
 
 async function release(cluster: Cluster, name: string): Promise<void> {
   await cluster.delete(pods, name);
@@ -41,7 +42,11 @@ test("a PVC is bound only once its second copy is current, and its events say wh
 
 test("an outdated phase binds no PVC, and copies that never connect are reported", () => {
   const nextAction = (status: object, metadata = {}, nowMs = 0): unknown => {
-    const plan = ensureTwoCopies({ metadata: {}, spec: {}, status: {} }, { node: "n1", id: "a" }, nowMs);
+    const plan = leaderHooks.ensureTwoCopies(
+      { metadata: {}, spec: {}, status: {} },
+      { node: "n1", id: "a" },
+      nowMs,
+    );
     plan.next();
     const step = plan.next({ metadata: { creationTimestamp: "1970-01-01T00:00:00Z", ...metadata }, status });
     return step.done ? step.value : step.value.type;

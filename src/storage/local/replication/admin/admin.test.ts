@@ -20,6 +20,7 @@ import { readClaimedVolume, waitUntilHealthy } from "./claims.ts";
 import { requestMove } from "./move.ts";
 import { promoteStaleCopy } from "./promote.ts";
 import { checkConversion, convertToFirstCopy } from "./replicate.ts";
+import { removeCopies } from "./end-replication.ts";
 
 const progress = { timeoutMs: 60_000, report() {} };
 
@@ -134,12 +135,12 @@ test("a volume without a PV is one orphan, which can be adopted or removed with 
   assert.deepEqual(await readVolumeProblems(client, client), []);
   await orphan();
   assert.deepEqual(await inventory(), ["n1 orphaned primary", "n2 ok secondary"]);
-  await assert.rejects(removeOrphan(client, `n2/${id}`), /it is a copy of n1/);
+  await assert.rejects(removeOrphan(client, `n2/${id}`, removeCopies), /it is a copy of n1/);
   await adoptOrphan(client, id, "default/data");
   await cluster.waitUntilBound("data");
   assert.ok(isReplicated(await cluster.find(persistentVolumes, id)));
   await orphan();
-  await removeOrphan(client, id);
+  await removeOrphan(client, id, removeCopies);
   assert.deepEqual(cluster.nodesWithData(id), []);
   assert.equal(await cluster.find(replicatedVolumes, id), undefined);
 });
@@ -161,7 +162,7 @@ test("a leftover copy is removed alone, and cannot be adopted", async (t) => {
   await cluster.addNode("n3");
   cluster.node("n3").volumes.set(id, { isCopy: true });
   await assert.rejects(adoptOrphan(client, `n3/${id}`), /stale copy/);
-  await removeOrphan(client, `n3/${id}`);
+  await removeOrphan(client, `n3/${id}`, removeCopies);
   assert.deepEqual(cluster.nodesWithData(id), ["n1", "n2"]);
 });
 

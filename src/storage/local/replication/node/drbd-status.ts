@@ -1,4 +1,5 @@
 /** Reads the state of DRBD 8.4's devices from /proc/drbd. That starts no process, and never waits for frozen I/O. */
+import { readFileSync } from "node:fs";
 import { readIfExists } from "#lib/host/files.ts";
 import type { DeviceState, DiskState } from "../protocol/steps.ts";
 
@@ -46,6 +47,10 @@ export function isServing(minor: number): boolean {
 
 export function drbdDevicePath(minor: number): string {
   return `/dev/drbd${minor}`;
+}
+
+export function deviceBytes(minor: number): number {
+  return Number(readFileSync(`/sys/block/drbd${minor}/size`, "utf8")) * 512;
 }
 
 function linkStateOf(state: string): DeviceState["link"] {

@@ -23,7 +23,7 @@ import { allocateMetadata, withLoopDevices } from "./copy-files.ts";
 import { Copy } from "./copy.ts";
 import type { CopyContext } from "./copy.ts";
 import { setUpDrbd, unloadDrbdIfUnused } from "./drbd-setup.ts";
-import { isServing } from "./drbd-status.ts";
+import { deviceBytes, isServing } from "./drbd-status.ts";
 import { createFirstCopy, createSecondCopy, isUnusedCopyOf, templateOf } from "./new-copies.ts";
 import type { NewCopy } from "./new-copies.ts";
 import { CopyReconciler } from "./reconciler.ts";
@@ -39,18 +39,20 @@ export interface ReplicationOptions {
   packageDir: string;
   layout: VolumeLayout;
   fencing: Pick<NodeFencing, "expiredPods">;
+  clock: Clock;
+  logger: Logger;
 }
-
-type Context = ReplicationOptions & CopyContext & { clock: Clock };
 
 const maxCopies = replicationPorts.last - replicationPorts.first + 1;
 /** Covers a takeover. The kubelet retries a longer wait, with an event. */
 const servingWait = { timeoutMs: 20_000, intervalMs: 100 };
+/** The primary learns the size of the secondary's image in the background. */
+const resizeWait = { timeoutMs: 10_000, intervalMs: 100 };
 /** The key cannot collide with a volume id, which has no spaces. */
 const setupLock = "DRBD setup";
 
 export class NodeReplication {
-  readonly #context: Context;
+  readonly #context: ReplicationOptions & CopyContext;
   readonly #copies = new Map<string, Copy>();
   /** The minor numbers of the copies, and of those that are being created. */
   readonly #minors = new Set<number>();
@@ -58,9 +60,9 @@ export class NodeReplication {
   #reconciler: CopyReconciler | undefined;
   #sharing: Promise<NodeSharing> | undefined;
 
-  constructor(options: ReplicationOptions & { store: VolumeStore; clock: Clock; logger: Logger }) {
+  constructor(options: ReplicationOptions, store: VolumeStore) {
     const programs = () => this.#locks.runExclusive(setupLock, () => setUpDrbd(options.packageDir));
-    this.#context = { ...options, programs, pods: volumePods(options.layout, options.fencing) };
+    this.#context = { ...options, store, programs, pods: volumePods(options.layout, options.fencing) };
   }
 
   async start(): Promise<void> {
@@ -202,14 +204,20 @@ export class NodeReplication {
   }
 
   /** Adapts DRBD to an image that has grown. The secondary's image must grow first. */
-  async resize(volume: Volume): Promise<void> {
+  async growDevice(volume: Volume, imageBytes: number): Promise<boolean> {
     const copy = this.#copies.get(volume.id)!;
+    // A copy that was the secondary during an expansion finds its device already grown.
+    const hasGrown = (): boolean => deviceBytes(copy.minor) >= imageBytes;
+    if (hasGrown()) return isServing(copy.minor);
     await allocateMetadata(volume);
     await withLoopDevices(
       volume,
       async (_data, metadata) => void (await run("losetup", ["--set-capacity", metadata])),
     );
     if (isServing(copy.minor)) await (await copy.drbd()).resize();
+    if (!isServing(copy.minor)) return false;
+    if (await waitUntil(hasGrown, resizeWait)) return true;
+    throw new Error("the volume's other copy has not been expanded");
   }
 
   async #addCopy(id: string, create: (copy: NewCopy) => Promise<Volume>): Promise<void> {

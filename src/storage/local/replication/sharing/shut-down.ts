@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { resolvesWithin } from "#lib/async/wait.ts";
+import { nodePaths } from "#cluster/state/paths.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import { attemptAll, hostRunner } from "#network/kernel/tools.ts";
 import { removeTable } from "#network/nftables/ruleset-applier.ts";
@@ -9,6 +10,7 @@ import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
 import { unmountBelow, unmountInside } from "#node/volumes/mounts.ts";
 import { readRecords } from "#node/volumes/records.ts";
+import { storeOf } from "../../node/removal.ts";
 import type { VolumeStore } from "../../node/store.ts";
 import { readCopyFile, writeCopyFile } from "../node/copy-files.ts";
 import { findDrbdPrograms } from "../node/drbd-setup.ts";
@@ -22,7 +24,8 @@ import { listRecords, runDirectoryOf } from "./run-directory.ts";
 
 const frozenPollMs = 250;
 
-export async function shutDownSharing(store: VolumeStore, paths: NodePaths): Promise<void> {
+export async function shutDownSharing(dataDir: string): Promise<void> {
+  const [store, paths] = [storeOf(dataDir), nodePaths(dataDir)];
   const runDir = runDirectoryOf(paths.replication);
   if (!existsSync(runDir)) return;
   const mounts = new NfsMounts(runDir);

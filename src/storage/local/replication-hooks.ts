@@ -1,0 +1,34 @@
+/** The points at which replication extends local volumes. `storage/replication` implements them, and `main` connects the two. */
+import type { JsonObject } from "#lib/base/json.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
+import type { Controller, Plan, View } from "#control-plane/controllers/controller.ts";
+import type { PersistentVolumeClaim, Resource } from "#control-plane/controllers/kubernetes.ts";
+import type { Volume } from "./node/volume-records.ts";
+import type { Handle, RequestOf, VolumeInfo } from "./plan/calls.ts";
+import type { Outcome } from "./plan/nodes.ts";
+
+/** Further controllers, and steps in those of local volumes. A step that returns false has requeued the key. */
+export interface LeaderHooks {
+  controllers: readonly Controller[];
+  /** The resources that the steps write. */
+  writes: readonly Resource[];
+  /** Returns the reason why the PVC cannot get a replicated volume, if there is one. */
+  refusalOf(view: View, claim: PersistentVolumeClaim): string | undefined;
+  /** Returns whether a new volume has two current copies, and may be bound. */
+  ensureTwoCopies(claim: PersistentVolumeClaim, handle: Handle, nowMs: number): Plan<boolean>;
+  /** Returns whether the volume is a plain local volume, and may be removed. Otherwise, it starts to make it one. */
+  ensureUnreplicated(id: string): Plan<boolean>;
+  growCopies(view: View, request: RequestOf<"grow">): Plan<Outcome<VolumeInfo>>;
+}
+
+export interface NodeHooks {
+  /** Receives every storage call, and passes those that concern no copy on to `next`. */
+  handleCall(call: string, request: JsonObject, next: () => Promise<unknown>): Promise<unknown>;
+  /** Resolves once this node may mount the volume. */
+  beforeMount(id: string, persistentVolume: KubeObject | undefined): Promise<void>;
+  onMountChange(id: string): void;
+  /** Returns the device through which a copy is accessed, or undefined unless this node serves the volume. */
+  deviceOf(copy: Volume): string | undefined;
+  /** Grows the device after its image. Resolves with false if another node serves the volume. */
+  growDevice(copy: Volume, imageBytes: number): Promise<boolean>;
+}
