@@ -1,7 +1,7 @@
 /** Tests how a replicated volume's health is shown. The test writes the nodes' part of the status, so it needs no DRBD. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { replicatedVolumeCrd } from "#storage/local/replication/plan/crd.ts";
+import { replicatedVolumeCrd } from "#storage/replication/plan/crd.ts";
 import { replicatedVolume } from "#kube/kinds/storage/replicated-volume.test-support.ts";
 import { datastoreIdPath } from "#kube/kinds/storage/replicated-volume.ts";
 import { Visitor } from "./browser.ts";

@@ -17,14 +17,9 @@ import { renderRuleset } from "#network/nftables/ruleset.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
 import { compileStorageGuard } from "#network/storage-ports/compile-guard.ts";
 import { exportPorts, mountPorts } from "#network/storage-ports/ports.ts";
-import {
-  compileRoutes,
-  exportRoutes,
-  nfsPort,
-  serverAddress,
-} from "#storage/local/replication/sharing/routes.ts";
-import type { Route } from "#storage/local/replication/sharing/routes.ts";
-import { addLinkCommand, configureLinkCommands } from "#storage/local/replication/sharing/server-link.ts";
+import { compileRoutes, exportRoutes, nfsPort, serverAddress } from "#storage/replication/sharing/routes.ts";
+import type { Route } from "#storage/replication/sharing/routes.ts";
+import { addLinkCommand, configureLinkCommands } from "#storage/replication/sharing/server-link.ts";
 import { skipUnlessRoot } from "../harness/harness.ts";
 import { firewallsOfBothFamilies } from "../network/firewalls.ts";
 

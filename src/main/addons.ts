@@ -117,12 +117,12 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
   },
   "replicated-storage": {
     server: async (_node, _api, client) =>
-      (await import("#storage/local/replication/addon.ts")).replicatedStorageAddon(client),
+      (await import("#storage/replication/addon.ts")).replicatedStorageAddon(client),
     check: async () => (await checks()).checkReplication,
   },
   storage: {
     async controllers() {
-      const { leaderHooks } = await import("#storage/local/replication/plan/hooks.ts");
+      const { leaderHooks } = await import("#storage/replication/plan/hooks.ts");
       return (await import("#storage/local/plan/controllers.ts")).storageControllers(leaderHooks);
     },
     check: async () => (await checks()).checkStorage,

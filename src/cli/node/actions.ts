@@ -112,7 +112,7 @@ export async function resetCommand(
         : `reset permanently removes this node with all its containers and data (${dataDir}): confirm with "--yes", or keep its local volumes with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
     );
   if (flags.keepVolumes !== true) {
-    const { guardOwnCopies } = await import("#storage/local/replication/admin/own-copies.ts");
+    const { guardOwnCopies } = await import("#storage/replication/admin/own-copies.ts");
     await guardOwnCopies(dataDir, lastCopyPolicy(context, flags));
   }
   await removeNodeFromHost(context, flags);

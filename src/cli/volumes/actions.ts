@@ -13,7 +13,7 @@ import { adoptOrphan, findOrphan, removeOrphan } from "#storage/local/orphans.ts
 import { formatHandle } from "#storage/local/plan/calls.ts";
 import { formatVolumeSize } from "#storage/local/plan/placement.ts";
 import { findTrashed, purgeVolume } from "#storage/local/trash.ts";
-import { removeCopies } from "#storage/local/replication/admin/end-replication.ts";
+import { removeCopies } from "#storage/replication/admin/end-replication.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { json, printable, table } from "../shared/output.ts";

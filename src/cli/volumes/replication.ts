@@ -1,11 +1,11 @@
 /** Implements the `trivet volumes` commands for replicated volumes. */
 import type { ApiClient } from "#kube/client/types.ts";
 import { withCluster } from "#ops/admin-client/node-access.ts";
-import { claimTitle, readClaimedVolume, waitUntilHealthy } from "#storage/local/replication/admin/claims.ts";
-import type { ClaimedVolume, ProgressOptions } from "#storage/local/replication/admin/claims.ts";
-import { requestMove } from "#storage/local/replication/admin/move.ts";
-import { promoteStaleCopy } from "#storage/local/replication/admin/promote.ts";
-import { checkConversion, convertToFirstCopy } from "#storage/local/replication/admin/replicate.ts";
+import { claimTitle, readClaimedVolume, waitUntilHealthy } from "#storage/replication/admin/claims.ts";
+import type { ClaimedVolume, ProgressOptions } from "#storage/replication/admin/claims.ts";
+import { requestMove } from "#storage/replication/admin/move.ts";
+import { promoteStaleCopy } from "#storage/replication/admin/promote.ts";
+import { checkConversion, convertToFirstCopy } from "#storage/replication/admin/replicate.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { printable } from "../shared/output.ts";

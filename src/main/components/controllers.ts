@@ -83,7 +83,7 @@ export async function startControllers(
 
 /** A failure omits only these metrics from the scrape. */
 async function volumeMetrics(transport: HttpHandler, logger: Logger): Promise<MetricFamily[]> {
-  const { replicationMetrics } = await import("#storage/local/replication/metrics.ts");
+  const { replicationMetrics } = await import("#storage/replication/metrics.ts");
   try {
     return replicationMetrics(await listReplicatedVolumes(createComponentClient(transport)));
   } catch (error) {

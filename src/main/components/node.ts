@@ -244,8 +244,7 @@ function startStorage({
     clock: systemClock,
     logger,
   };
-  const replication = async () =>
-    (await import("#storage/local/replication/node/hooks.ts")).nodeHooks(options);
+  const replication = async () => (await import("#storage/replication/node/hooks.ts")).nodeHooks(options);
   return lifecycle.add("local storage", nodeStorage(paths.storage, logger, replication));
 }
 

@@ -142,7 +142,7 @@ export async function isSingleNode(dataDir: string): Promise<boolean> {
 }
 
 async function guardCopies(dataDir: string, lastCopies: LastCopyPolicy): Promise<void> {
-  const { guardOwnCopies } = await import("#storage/local/replication/admin/own-copies.ts");
+  const { guardOwnCopies } = await import("#storage/replication/admin/own-copies.ts");
   await guardOwnCopies(dataDir, lastCopies);
 }
 

@@ -1,5 +1,5 @@
 /** Injects faults. Each seed uses its own subset and rate, so that rare combinations are frequent in some seeds. */
-import { initialStatus } from "#storage/local/replication/protocol/verification.ts";
+import { initialStatus } from "#storage/replication/protocol/verification.ts";
 import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Host } from "./host.ts";
 import { chooseSecondary, forcePromotion, removeObsoleteCopy } from "./leader.ts";

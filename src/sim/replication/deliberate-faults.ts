@@ -1,5 +1,5 @@
 /** Bugs that the simulation must find. Each drops a step of the real protocol, or gives it a false result. */
-import type { LocalCopy } from "#storage/local/replication/protocol/steps.ts";
+import type { LocalCopy } from "#storage/replication/protocol/steps.ts";
 import { Violation } from "../violation.ts";
 import type { FaultName } from "./adversary.ts";
 import { ReplicationSimulation } from "./simulation.ts";

@@ -2,7 +2,7 @@
  * A model of one attached DRBD 8.4 device, with the options of `node/drbd.ts`. Comments name the kernel functions that
  * it follows. A device knows its peer's state only as of the last packet.
  */
-import type { DeviceState, DiskState } from "#storage/local/replication/protocol/steps.ts";
+import type { DeviceState, DiskState } from "#storage/replication/protocol/steps.ts";
 import type { Image } from "./image.ts";
 import { StepFailure } from "./step-failure.ts";
 

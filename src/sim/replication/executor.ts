@@ -1,5 +1,5 @@
 /** Executes the steps of one protocol run against the models, as `node/reconciler.ts` does against the real things. */
-import type { LocalCopy, StepExecutor } from "#storage/local/replication/protocol/steps.ts";
+import type { LocalCopy, StepExecutor } from "#storage/replication/protocol/steps.ts";
 import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Datastore, Versioned } from "./datastore.ts";

@@ -1,7 +1,7 @@
 /** One simulated node: its copy, its DRBD device, its pod, and the process that runs the real protocol. */
-import { reconcileCopy } from "#storage/local/replication/protocol/copy.ts";
-import { executeStep } from "#storage/local/replication/protocol/steps.ts";
-import type { SavedState, Step, StepExecutor, Steps } from "#storage/local/replication/protocol/steps.ts";
+import { reconcileCopy } from "#storage/replication/protocol/copy.ts";
+import { executeStep } from "#storage/replication/protocol/steps.ts";
+import type { SavedState, Step, StepExecutor, Steps } from "#storage/replication/protocol/steps.ts";
 import type { Device } from "./device.ts";
 import { Image } from "./image.ts";
 import { StepFailure } from "./step-failure.ts";

@@ -1,5 +1,5 @@
 /** The leader's and the administrator's changes to a volume. Verification and forced promotion are the real code. */
-import { forcePrimary, verifyCopySet } from "#storage/local/replication/protocol/verification.ts";
+import { forcePrimary, verifyCopySet } from "#storage/replication/protocol/verification.ts";
 import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Host } from "./host.ts";
 import type { World } from "./world.ts";

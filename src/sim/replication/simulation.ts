@@ -1,5 +1,5 @@
 /** Runs one replicated volume through a period of faults, and then requires it to heal and come to rest. */
-import type { Step, StepExecutor } from "#storage/local/replication/protocol/steps.ts";
+import type { Step, StepExecutor } from "#storage/replication/protocol/steps.ts";
 import type { ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import { Violation } from "../violation.ts";
 import { Adversary } from "./adversary.ts";

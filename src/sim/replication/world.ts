@@ -1,5 +1,5 @@
 /** The state of one simulation, and the activity of its kernels and pods. */
-import { initialStatus } from "#storage/local/replication/protocol/verification.ts";
+import { initialStatus } from "#storage/replication/protocol/verification.ts";
 import { SeededRandom } from "../seeded-random.ts";
 import { handshake, transmit } from "./connection.ts";
 import { Datastore } from "./datastore.ts";

@@ -41,7 +41,7 @@ import { retainRestoredData } from "#ops/undo/restored-data.ts";
 import { gatherPlanInputs } from "#ops/undo/plan-inputs.ts";
 import { withVolumeData } from "#ops/undo/volume-trash.ts";
 import { localVolumeTrash } from "#storage/local/trash.ts";
-import { leaderHooks } from "#storage/local/replication/plan/hooks.ts";
+import { leaderHooks } from "#storage/replication/plan/hooks.ts";
 import { SimulatedClock } from "../control-plane/simulated-clock.ts";
 import { SeededRandom } from "../seeded-random.ts";
 

@@ -29,7 +29,7 @@ import { StorageCallHandler } from "./node/call-handler.ts";
 import { FakeQuotas, quiet } from "./node/fakes.test-support.ts";
 import { VolumeStore } from "./node/store.ts";
 import { storageControllers } from "./plan/controllers.ts";
-import { leaderHooks } from "./replication/plan/hooks.ts";
+import { leaderHooks } from "#storage/replication/plan/hooks.ts";
 
 export class StorageTestCluster {
   readonly client: ApiClient;

@@ -1,6 +1,6 @@
 /**
  * The ReplicatedVolume resource, which records where the copies of a replicated volume are and which of them have every
- * acknowledged write. storage/local/replication/DESIGN.md describes who may change which field.
+ * acknowledged write. storage/replication/DESIGN.md describes who may change which field.
  */
 import type { KubeObject } from "../object.ts";
 

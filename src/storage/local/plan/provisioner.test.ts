@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { pods } from "#control-plane/controllers/kubernetes.ts";
 import { World } from "#control-plane/controllers/transcript.test-support.ts";
 import { provisionerController } from "./provisioner.ts";
-import { leaderHooks } from "../replication/plan/hooks.ts";
+import { leaderHooks } from "#storage/replication/plan/hooks.ts";
 
 test("a PVC is reconciled when another scheduler binds its pod, but not on later pod updates", () => {
   const world = new World();

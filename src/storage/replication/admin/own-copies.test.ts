@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { systemClock } from "#lib/async/system-clock.ts";
+import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { copyFilesOf } from "#storage/local/node/image-files.ts";
+import { VolumeStore } from "#storage/local/node/store.ts";
+import { writeCopyFile } from "../node/copy-files.ts";
+import { findOwnLastCopies, guardOwnCopies } from "./own-copies.ts";
+
+test("without the cluster, only a copy that is known to be stale may be deleted", async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "trivet-copies-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const store = new VolumeStore({ directory: join(dataDir, "storage"), clock: systemClock, logger: quiet });
+  await store.start();
+  const placement = { enforcement: "none", fsType: "ext4", overcommit: 1 } as const;
+  await store.create({ id: "a", owner: "shop/data", placement, sizeBytes: 1, isBlock: false });
+  const volume = await store.get("a");
+  const warnings: string[] = [];
+  const guard = (mayDiscard: boolean) =>
+    guardOwnCopies(dataDir, { mayDiscard, warn: (text) => warnings.push(text) });
+  await guard(false);
+
+  for (const [current, sync, count] of [
+    [["n1"], "none", 1],
+    [["n1", "n2"], "none", 1],
+    [["n2"], "complete", 1],
+    [["n2"], "started", 0],
+  ] as const) {
+    const known = { epoch: 1, primary: current[0], current: [...current] };
+    await writeCopyFile(volume, { secret: "", known, sync, isAbandoned: false });
+    assert.equal(
+      (await findOwnLastCopies(dataDir, "n1", undefined)).length,
+      count,
+      `${current.join()} ${sync}`,
+    );
+  }
+  await guard(true);
+  assert.match(warnings.join(), /lose all data.*shop\/data/s);
+  writeFileSync(copyFilesOf(volume).state, "{");
+  await assert.rejects(guard(false), /--discard-last-copy.*copy.json/s);
+});

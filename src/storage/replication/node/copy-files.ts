@@ -1,0 +1,74 @@
+/** Manages the files that a copy has besides its image: the saved state, and DRBD's metadata. */
+import { readFile, stat, writeFile } from "node:fs/promises";
+import * as v from "valibot";
+import { hasCode } from "#lib/base/errors.ts";
+import { parseJson } from "#lib/base/validate.ts";
+import { writeFileAtomic } from "#lib/host/files.ts";
+import { flushPath } from "#lib/host/flush.ts";
+import { disableDiscards } from "#lib/host/loop-discards.ts";
+import { createLoopNodes } from "#lib/host/loop-nodes.ts";
+import { run } from "#lib/host/subprocess.ts";
+import { copyFilesOf, imageOf } from "#storage/local/node/image-files.ts";
+import type { Volume } from "#storage/local/node/volume-records.ts";
+import { metadataBytes } from "./drbd.ts";
+
+const copyFileSchema = v.object({
+  secret: v.string(),
+  /** DRBD's generation identifier for an image of zeros, if this copy's bitmap has tracked every block since then. */
+  zeroGeneration: v.optional(v.string()),
+  known: v.optional(v.object({ epoch: v.number(), primary: v.string(), current: v.array(v.string()) })),
+  peer: v.optional(v.object({ node: v.string(), address: v.string() })),
+  sync: v.picklist(["none", "started", "complete"]),
+  isAbandoned: v.boolean(),
+});
+export type CopyFile = v.InferOutput<typeof copyFileSchema>;
+
+/** The file is padded to a fixed length, so that it can be overwritten without allocating space. */
+const copyFileBytes = 4096;
+
+export async function readCopyFile(volume: Volume): Promise<CopyFile> {
+  const path = copyFilesOf(volume).state;
+  return parseJson(copyFileSchema, await readFile(path), path);
+}
+
+export async function writeCopyFile(volume: Volume, content: CopyFile): Promise<void> {
+  const path = copyFilesOf(volume).state;
+  const text = JSON.stringify(content).padEnd(copyFileBytes);
+  try {
+    await writeFileAtomic(path, text);
+  } catch (error) {
+    // A full disk must not keep the volume frozen. Unless node names are very long, only the first sector changes.
+    if (!hasCode(error, "ENOSPC")) throw error;
+    await writeFile(path, text, { flag: "r+", flush: true });
+  }
+}
+
+/** Creates the metadata file, or extends it to suit the image. */
+export async function allocateMetadata(volume: Volume): Promise<void> {
+  const { metadata } = copyFilesOf(volume);
+  await run("fallocate", ["--length", String(metadataBytes((await stat(imageOf(volume))).size)), metadata]);
+  await flushPath(metadata);
+}
+
+/**
+ * Passes the loop devices of the image and the metadata to `use`. If DRBD has opened them by then, the kernel keeps
+ * them until DRBD closes them.
+ */
+export async function withLoopDevices(
+  volume: Volume,
+  use: (data: string, metadata: string) => Promise<void>,
+): Promise<void> {
+  const devices: string[] = [];
+  async function attach(path: string): Promise<string> {
+    await createLoopNodes();
+    const device = (await run("losetup", ["--find", "--show", "--nooverlap", "--direct-io=on", path])).trim();
+    devices.push(device);
+    await disableDiscards(device);
+    return device;
+  }
+  try {
+    await use(await attach(imageOf(volume)), await attach(copyFilesOf(volume).metadata));
+  } finally {
+    if (devices.length > 0) await run("losetup", ["--detach", ...devices]);
+  }
+}

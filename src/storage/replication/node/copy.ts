@@ -1,0 +1,155 @@
+/** One copy on this node. It executes the protocol's local steps, and keeps the counters that the protocol observes. */
+import { stat } from "node:fs/promises";
+import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
+import { sleep } from "#lib/async/wait.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { joinHostPort } from "#lib/base/host-port.ts";
+import { flushPath } from "#lib/host/flush.ts";
+import { replicationPorts } from "#kube/kinds/storage/replicated-volume.ts";
+import { requireStorageGuard } from "#network/storage-ports/guard.ts";
+import { imageOf } from "#storage/local/node/image-files.ts";
+import { isOpen } from "#storage/local/node/store.ts";
+import type { Volume } from "#storage/local/node/volume-records.ts";
+import type { LocalCopy, SavedState } from "../protocol/steps.ts";
+import { Exporter } from "../sharing/exporter.ts";
+import type { ExporterContext } from "../sharing/exporter.ts";
+import { readCopyFile, withLoopDevices, writeCopyFile } from "./copy-files.ts";
+import { readDrbdStatus } from "./drbd-status.ts";
+import { DrbdDevice } from "./drbd.ts";
+import type { DrbdPrograms } from "./drbd.ts";
+import type { VolumePods } from "./volume-pods.ts";
+
+export interface CopyContext extends ExporterContext {
+  pods: VolumePods;
+  /** Sets DRBD up on the host if necessary. */
+  programs(): Promise<DrbdPrograms>;
+}
+
+/** A copy whose disk keeps failing is attached less and less often. */
+const attachDelay = { stepMs: 2000, maxMs: 30_000 };
+
+export class Copy {
+  readonly minor: number;
+  readonly exporter: Exporter;
+  /** The last error of a local step, until the copy works again. */
+  error: string | undefined;
+  readonly #context: CopyContext;
+  readonly #volume: Volume;
+  readonly #address: string;
+  readonly #saving = new KeyedMutex();
+  #drbd: DrbdDevice | undefined;
+  #connectAttempts = 0;
+  #failures = 0;
+  #abandoning: Promise<void> | undefined;
+
+  constructor(context: CopyContext, volume: Volume, minor: number) {
+    this.minor = minor;
+    this.exporter = new Exporter(context, volume.id, minor);
+    this.#context = context;
+    this.#volume = volume;
+    this.#address = joinHostPort(context.nodeAddress, replicationPorts.first + minor);
+  }
+
+  async drbd(): Promise<DrbdDevice> {
+    return (this.#drbd ??= new DrbdDevice(await this.#context.programs(), this.minor));
+  }
+
+  async observe(): Promise<Omit<LocalCopy, "hasWaitedForPeer">> {
+    // The device is read before the file, because `abandon` changes them in the opposite order.
+    const device = readDrbdStatus()?.devices.get(this.minor);
+    const { known, peer, sync, isAbandoned } = await readCopyFile(this.#volume);
+    const { size } = await stat(imageOf(this.#volume));
+    if (device?.link === "Syncing" || device?.link === "Connected") this.#connectAttempts = 0;
+    return {
+      known,
+      peer,
+      sync,
+      isAbandoned,
+      device,
+      address: this.#address,
+      hasPods: (await this.#context.pods.list(this.#volume.id)).length > 0,
+      isMounted: await isOpen(this.#volume),
+      connectAttempts: this.#connectAttempts,
+      syncedPercent: device && Math.floor(100 * (1 - device.outOfSyncBytes / size)),
+      failures: this.#failures || undefined,
+      error: this.error,
+    };
+  }
+
+  /** Returns whether there was anything to clear. */
+  clearErrors(): boolean {
+    const hadError = this.error !== undefined;
+    [this.#failures, this.error] = [0, undefined];
+    return hadError;
+  }
+
+  /** Serialized, because `abandon` saves during the protocol's runs. */
+  save(change: Partial<SavedState>): Promise<void> {
+    return this.#saving.runExclusive(this.#volume.id, async () =>
+      writeCopyFile(this.#volume, { ...(await readCopyFile(this.#volume)), ...change }),
+    );
+  }
+
+  async attach({ reset }: { reset: boolean }): Promise<void> {
+    await sleep(Math.min(this.#failures * attachDelay.stepMs, attachDelay.maxMs));
+    try {
+      await this.detach();
+      const drbd = await this.drbd();
+      await withLoopDevices(this.#volume, async (data, metadata) => {
+        if (reset) await drbd.createMetadata(metadata);
+        await drbd.up(data, metadata);
+      });
+      this.#connectAttempts = 0;
+    } catch (error) {
+      this.#failures++;
+      throw error;
+    }
+  }
+
+  async detach(): Promise<void> {
+    const { device, isAbandoned } = await this.observe();
+    const drbd = await this.drbd();
+    // An interrupted `abandon` may have left I/O frozen, and unmounting would wait for it.
+    if (device?.role === "Primary" && device.isFrozen) await this.abandon();
+    await this.exporter.whileStopped(async () => {
+      await this.#context.store.close(this.#volume.id);
+      await drbd.down();
+    });
+    if (device?.disk !== "Failed" || isAbandoned) return;
+    this.#failures++;
+    this.error = `I/O error in ${this.#volume.directory}; check the disk and the kernel log`;
+  }
+
+  async connect({ isStale }: { isStale: boolean }): Promise<void> {
+    await requireStorageGuard();
+    const { secret, peer } = await readCopyFile(this.#volume);
+    await (await this.drbd()).connect({ local: this.#address, remote: peer?.address ?? "", secret, isStale });
+    this.#connectAttempts++;
+  }
+
+  async demote(): Promise<void> {
+    if ((await this.observe()).hasPods) return this.abandon();
+    // The device may still be open for an unmount or a snapshot that waits for frozen I/O.
+    await (await this.drbd()).demote().catch(() => this.abandon());
+  }
+
+  flush(): Promise<void> {
+    return flushPath(imageOf(this.#volume));
+  }
+
+  /** Kills the volume's pods and fails its I/O. Unlike the other methods, it may be called at any time. */
+  abandon(): Promise<void> {
+    return (this.#abandoning ??= this.#abandon().finally(() => (this.#abandoning = undefined)));
+  }
+
+  async #abandon(): Promise<void> {
+    const { pods, logger } = this.#context;
+    const { id } = this.#volume;
+    logger.warn("this node can no longer serve a replicated volume; stopping its pods", { id });
+    await pods.kill(id);
+    await this.save({ isAbandoned: true }).catch((error: unknown) =>
+      logger.warn("failed to save the state of a replicated volume", { id, error: errorMessage(error) }),
+    );
+    await this.exporter.whileDisconnected(async () => (await this.drbd()).abandon());
+  }
+}

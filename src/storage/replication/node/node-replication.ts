@@ -1,0 +1,289 @@
+/**
+ * The node side of replicated volumes. It creates and removes copies at the leader's request, and keeps the protocol
+ * running for them. It is loaded only if the add-on is enabled or the node has a copy.
+ */
+import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
+import { waitUntil } from "#lib/async/wait.ts";
+import { hasReason } from "#lib/base/errors.ts";
+import type { Clock, Logger } from "#lib/base/ports.ts";
+import { restoreDiscardsOfFreeDevices } from "#lib/host/loop-discards.ts";
+import { run } from "#lib/host/subprocess.ts";
+import type { ApiClient } from "#kube/client/types.ts";
+import { replicatedVolumeResource, replicationPorts } from "#kube/kinds/storage/replicated-volume.ts";
+import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
+import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
+import type { VolumeLayout } from "#node/volumes/layout.ts";
+import { removeCopyFiles } from "#storage/local/node/image-files.ts";
+import type { VolumeStore } from "#storage/local/node/store.ts";
+import type { Volume } from "#storage/local/node/volume-records.ts";
+import type { CopyTemplate, NewVolume, RequestOf, VolumeInfo } from "#storage/local/plan/calls.ts";
+import { findReplicatedVolume, readDatastoreId } from "../client.ts";
+import type { NodeSharing } from "../sharing/node-sharing.ts";
+import { allocateMetadata, withLoopDevices } from "./copy-files.ts";
+import { Copy } from "./copy.ts";
+import type { CopyContext } from "./copy.ts";
+import { setUpDrbd, unloadDrbdIfUnused } from "./drbd-setup.ts";
+import { deviceBytes, isServing } from "./drbd-status.ts";
+import { createFirstCopy, createSecondCopy, isUnusedCopyOf, templateOf } from "./new-copies.ts";
+import type { NewCopy } from "./new-copies.ts";
+import { CopyReconciler } from "./reconciler.ts";
+import { volumePods } from "./volume-pods.ts";
+
+export interface ReplicationOptions {
+  nodeName: string;
+  nodeAddress: string;
+  failureDomain: string;
+  /** Authenticates as the node. */
+  client: ApiClient;
+  /** The directory into which the distribution's packages are unpacked. */
+  packageDir: string;
+  layout: VolumeLayout;
+  fencing: Pick<NodeFencing, "expiredPods">;
+  clock: Clock;
+  logger: Logger;
+}
+
+const maxCopies = replicationPorts.last - replicationPorts.first + 1;
+/** Covers a takeover. The kubelet retries a longer wait, with an event. */
+const servingWait = { timeoutMs: 20_000, intervalMs: 100 };
+/** The primary learns the size of the secondary's image in the background. */
+const resizeWait = { timeoutMs: 10_000, intervalMs: 100 };
+/** The key cannot collide with a volume id, which has no spaces. */
+const setupLock = "DRBD setup";
+
+export class NodeReplication {
+  readonly #context: ReplicationOptions & CopyContext;
+  readonly #copies = new Map<string, Copy>();
+  /** The minor numbers of the copies, and of those that are being created. */
+  readonly #minors = new Set<number>();
+  readonly #locks = new KeyedMutex();
+  #reconciler: CopyReconciler | undefined;
+  #sharing: Promise<NodeSharing> | undefined;
+
+  constructor(options: ReplicationOptions, store: VolumeStore) {
+    const programs = () => this.#locks.runExclusive(setupLock, () => setUpDrbd(options.packageDir));
+    this.#context = { ...options, store, programs, pods: volumePods(options.layout, options.fencing) };
+  }
+
+  async start(): Promise<void> {
+    for (const volume of await this.#context.store.list())
+      if (volume.drbdMinor !== undefined) this.#register(volume, volume.drbdMinor);
+  }
+
+  async close(): Promise<void> {
+    this.#stopReconciler();
+    await (await this.#sharing)?.close();
+  }
+
+  sharing(): Promise<NodeSharing> {
+    return (this.#sharing ??= import("../sharing/node-sharing.ts").then(
+      ({ NodeSharing }) =>
+        new NodeSharing({ ...this.#context, copies: this.#copies, onServerChange: (id) => this.refresh(id) }),
+    ));
+  }
+
+  hasCopy(id: string): boolean {
+    return this.#copies.has(id);
+  }
+
+  /** Updates the node's report, after the volume was mounted or unmounted. */
+  refresh(id: string): void {
+    if (this.hasCopy(id)) this.#reconciler?.enqueue(id);
+  }
+
+  /** Rejects with the reason if this node cannot store copies. */
+  async prepare(): Promise<{ failureDomain: string }> {
+    const { client, nodeName, failureDomain } = this.#context;
+    await this.#context.programs();
+    if (this.#reconciler !== undefined) return { failureDomain };
+    // A node that has rejoined without its data must report its copies as missing.
+    if (await isAssignedCopies(client, nodeName)) this.#ensureReconciler();
+    else this.#stopIfIdle();
+    return { failureDomain };
+  }
+
+  /** Creates a volume whose image is the first copy. */
+  create(request: NewVolume): Promise<VolumeInfo> {
+    const { store, nodeName } = this.#context;
+    return this.#locks.runExclusive(request.id, async () => {
+      const info = await store.create(request, "making");
+      await this.#addCopy(request.id, (copy) => createFirstCopy(copy, nodeName, 1));
+      return { ...info, isCopy: true };
+    });
+  }
+
+  async checkReplicable(id: string): Promise<number> {
+    const { store } = this.#context;
+    await this.prepare();
+    await store.checkConversion(id);
+    return (await store.get(id)).sizeBytes;
+  }
+
+  /** Makes an existing local volume the first copy, unless it is a copy already. */
+  replicate({ id, epoch }: RequestOf<"replicate">): Promise<void> {
+    const { store, client, nodeName, pods } = this.#context;
+    return this.#locks.runExclusive(id, async () => {
+      if (this.hasCopy(id)) return;
+      if ((await pods.list(id)).length > 0) throw new Error("the volume is in use; restart its pods");
+      // The request may have waited for the lock while the conversion was cancelled.
+      if (!(await findReplicatedVolume(client, id))) throw new Error("the volume has no ReplicatedVolume");
+      await this.#context.programs();
+      await store.close(id);
+      await store.convertToImage(id);
+      await this.#addCopy(id, (copy) => createFirstCopy(copy, nodeName, epoch));
+    });
+  }
+
+  async describeCopy(id: string): Promise<CopyTemplate> {
+    return templateOf(await this.#context.store.get(id));
+  }
+
+  /** Creates an empty second copy. An obsolete copy is replaced, because the primary's bitmap has since served another peer. */
+  async createCopy({ id, placement, template }: RequestOf<"createCopy">): Promise<void> {
+    const { store } = this.#context;
+    const { owner, accessModes, imageBytes } = template;
+    if (this.hasCopy(id) && (await isUnusedCopyOf(await store.get(id), template))) return;
+    await this.remove(id);
+    await this.#locks.runExclusive(id, async () => {
+      if ((await store.inspect(id)) !== null)
+        throw new Error(`a local volume with the id ${id} already exists`);
+      await store.create(
+        { id, owner, accessModes, placement, sizeBytes: imageBytes, isBlock: true },
+        "making",
+      );
+      await this.#addCopy(id, (copy) => createSecondCopy(copy, template));
+    });
+  }
+
+  /** Turns the only current copy back into a local volume. */
+  unreplicate(id: string): Promise<void> {
+    const { store, nodeName } = this.#context;
+    return this.#dropCopy(id, async (copy) => {
+      const { known, hasPods } = await copy.observe();
+      if (known?.current.join() !== nodeName)
+        throw new Error("this node does not have the only current copy");
+      if (hasPods) throw new Error(`volume ${id} is still in use by a pod`);
+      await copy.detach();
+      const local = await store.update(id, async (volume) => {
+        const { drbdMinor: _, ...record } = volume;
+        return record;
+      });
+      await removeCopyFiles(local);
+    });
+  }
+
+  /** Refuses to remove a copy that may be current, because the request may come from a former leader. */
+  remove(id: string): Promise<void> {
+    const { store, client, nodeName } = this.#context;
+    return this.#dropCopy(id, async (copy) => {
+      const status = (await findReplicatedVolume(client, id))?.status;
+      if (
+        status &&
+        (status.current.includes(nodeName) || status.datastoreId !== (await readDatastoreId(client)))
+      )
+        throw new Error(`this node's copy of replicated volume ${id} is still needed`);
+      if ((await copy.observe()).hasPods) throw new Error(`volume ${id} is still in use by a pod`);
+      await copy.detach();
+      await store.remove(id);
+    });
+  }
+
+  /** Resolves once this node serves the volume. */
+  async waitUntilServing(id: string): Promise<void> {
+    const reconciler = this.#ensureReconciler();
+    const isReady = (): boolean => {
+      const copy = this.#copies.get(id);
+      return copy !== undefined && isServing(copy.minor);
+    };
+    if (await waitUntil(isReady, servingWait)) return;
+    const status = reconciler.statusOf(id);
+    const reason = status
+      ? (status.message ?? `it is in use on node "${status.primary}"`)
+      : "it has no ReplicatedVolume";
+    throw new Error(`replicated volume ${id} is not available on this node: ${reason}`);
+  }
+
+  /** Adapts DRBD to an image that has grown. The secondary's image must grow first. */
+  async growDevice(volume: Volume, imageBytes: number): Promise<boolean> {
+    const copy = this.#copies.get(volume.id)!;
+    // A copy that was the secondary during an expansion finds its device already grown.
+    const hasGrown = (): boolean => deviceBytes(copy.minor) >= imageBytes;
+    if (hasGrown()) return isServing(copy.minor);
+    await allocateMetadata(volume);
+    await withLoopDevices(
+      volume,
+      async (_data, metadata) => void (await run("losetup", ["--set-capacity", metadata])),
+    );
+    if (isServing(copy.minor)) await (await copy.drbd()).resize();
+    if (!isServing(copy.minor)) return false;
+    if (await waitUntil(hasGrown, resizeWait)) return true;
+    throw new Error("the volume's other copy has not been expanded");
+  }
+
+  async #addCopy(id: string, create: (copy: NewCopy) => Promise<Volume>): Promise<void> {
+    const { store } = this.#context;
+    if (this.hasCopy(id)) return;
+    let minor = 0;
+    while (this.#minors.has(minor)) minor++;
+    this.#minors.add(minor);
+    try {
+      const updated = await store.update(id, async (volume) => {
+        if (minor >= maxCopies) throw new Error(`the node already has the maximum of ${maxCopies} copies`);
+        return create({ volume, minor, programs: await this.#context.programs() });
+      });
+      this.#register(updated, minor);
+    } catch (error) {
+      this.#minors.delete(minor);
+      throw error;
+    }
+  }
+
+  #register(volume: Volume, minor: number): void {
+    this.#minors.add(minor);
+    this.#copies.set(volume.id, new Copy(this.#context, volume, minor));
+    this.#ensureReconciler();
+  }
+
+  #dropCopy(id: string, drop: (copy: Copy) => Promise<void>): Promise<void> {
+    return this.#locks.runExclusive(id, async () => {
+      const copy = this.#copies.get(id);
+      if (copy === undefined) return;
+      await drop(copy);
+      this.#copies.delete(id);
+      this.#minors.delete(copy.minor);
+      await restoreDiscardsOfFreeDevices();
+    });
+  }
+
+  #stopIfIdle(): void {
+    if (this.#minors.size > 0) return;
+    this.#stopReconciler();
+    void this.#locks.runExclusive(setupLock, unloadDrbdIfUnused);
+  }
+
+  #stopReconciler(): void {
+    this.#reconciler?.close();
+    this.#reconciler = undefined;
+  }
+
+  #ensureReconciler(): CopyReconciler {
+    return (this.#reconciler ??= new CopyReconciler({
+      ...this.#context,
+      copies: this.#copies,
+      locks: this.#locks,
+      onShared: () => void this.sharing().then((sharing) => sharing.activate()),
+      onIdle: () => this.#stopIfIdle(),
+    }));
+  }
+}
+
+async function isAssignedCopies(client: ApiClient, nodeName: string): Promise<boolean> {
+  try {
+    const { items } = await client.list<ReplicatedVolume>(replicatedVolumeResource);
+    return items.some(({ status }) => status?.nodes.includes(nodeName));
+  } catch (error) {
+    // The CRD and the permissions are created only once the add-on is enabled.
+    if (hasReason(error, "NotFound", "Forbidden")) return false;
+    throw error;
+  }
+}

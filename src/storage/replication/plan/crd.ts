@@ -1,0 +1,102 @@
+/** The CustomResourceDefinition of ReplicatedVolume. */
+import type { KubeObject } from "#kube/kinds/object.ts";
+import { crdOf, object, stringField } from "#storage/local/plan/crds.ts";
+import { replicatedVolumes } from "./resources.ts";
+
+export function replicatedVolumeCrd(): KubeObject {
+  const spec = {
+    claim: stringField("The namespace and name of the PersistentVolumeClaim."),
+    storageClassName: stringField("The StorageClass, which selects the directory and the nodes for copies."),
+    origin: stringField("The node on which the first copy was created."),
+    moveFrom: stringField("A node whose copy is to be rebuilt elsewhere. The field is cleared afterwards."),
+    export: exportSchema(),
+  };
+  return crdOf(replicatedVolumes, {
+    shortNames: ["rv"],
+    schema: object(
+      "The copies of a replicated PersistentVolume. Trivet creates and deletes this object.",
+      {
+        spec: object("The identity of the volume.", spec, ["claim", "storageClassName", "origin"]),
+        status: statusSchema(),
+      },
+      ["spec"],
+    ),
+    columns: [
+      ["Claim", ".spec.claim"],
+      ["Phase", ".status.phase"],
+      ["Primary", ".status.primary"],
+      ["Secondary", ".status.secondary"],
+      ["Progress", ".status.progress"],
+    ],
+    hasStatus: true,
+  });
+}
+
+function exportSchema(): object {
+  const client = { node: stringField("The node's name."), address: stringField("The node's IP address.") };
+  const fields = {
+    clients: {
+      description: "The nodes that may mount the volume.",
+      type: "array",
+      items: object("One node.", client, Object.keys(client)),
+    },
+    mountOptions: stringList("The mount options of the PersistentVolume."),
+    suspendedOn: stringField(
+      "A primary that stops exporting the volume, so that the secondary can take over.",
+    ),
+  };
+  return object("The NFS export of a shared volume that is in use.", fields, ["clients", "mountOptions"]);
+}
+
+function statusSchema(): object {
+  const copySet = {
+    epoch: integerField("Increases with each change of primary or current."),
+    primary: stringField("The only node that may serve the volume."),
+    current: stringList("The nodes whose copies have every acknowledged write."),
+    datastoreId: stringField("The ID of the datastore for which these fields hold."),
+  };
+  const report = {
+    node: stringField("The reporting node."),
+    state: stringField("Primary, Synced, Syncing, Idle, Failed or Missing."),
+    epoch: integerField("The epoch that the node had read."),
+    address: stringField("The address at which the copy accepts its peer."),
+    inUse: { description: "Whether the volume is mounted on the node.", type: "boolean" },
+    syncedPercent: integerField("The progress of a synchronization."),
+    failures: integerField("The number of errors since the copy last worked."),
+    error: stringField("The last error."),
+    lastKnown: object(
+      "The state on the node's own disk, during a verification.",
+      copySet,
+      Object.keys(copySet),
+    ),
+  };
+  const fields = {
+    ...copySet,
+    forcedEpoch: integerField("The epoch in which an administrator promoted a stale copy."),
+    secondary: stringField("The node that should have the second copy."),
+    desiredPrimary: stringField("The node that should take over once it is current."),
+    nodes: stringList("Every node that may store a copy."),
+    copies: {
+      description: "The nodes' reports on their copies. A report is out of date while its node is down.",
+      type: "array",
+      items: object("One node's report.", report, ["node", "state", "epoch"]),
+    },
+    phase: stringField("Creating, Healthy, Rebuilding, Degraded, Verifying or Unavailable."),
+    message: stringField("The reason for the phase, and what to do."),
+    progress: stringField("The progress of a rebuild."),
+    degradedSince: {
+      ...stringField("When the volume stopped having two current copies."),
+      format: "date-time",
+    },
+  };
+  const required = [...Object.keys(copySet), "nodes", "copies", "phase"];
+  return object("The state of the copies. Editing it can lose data.", fields, required);
+}
+
+function integerField(description: string): object {
+  return { description, type: "integer" };
+}
+
+function stringList(description: string): object {
+  return { description, type: "array", items: { type: "string" } };
+}

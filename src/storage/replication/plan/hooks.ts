@@ -1,0 +1,76 @@
+/** Replication's part in the leader: its own controllers, and its steps in those of local volumes. */
+import { isAddonEnabled } from "#control-plane/controllers/addons.ts";
+import { find, keyOf, record, remove, requeueAfter } from "#control-plane/controllers/controller.ts";
+import type { Plan, View } from "#control-plane/controllers/controller.ts";
+import type { PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
+import { storageClassOf } from "#kube/kinds/default-class.ts";
+import {
+  allowsManyNodes,
+  phaseOf,
+  replicatedStorageAddonName,
+} from "#kube/kinds/storage/replicated-volume.ts";
+import type { Handle, RequestOf, VolumeInfo } from "#storage/local/plan/calls.ts";
+import { callNode } from "#storage/local/plan/nodes.ts";
+import type { Outcome } from "#storage/local/plan/nodes.ts";
+import { isDeleted } from "#storage/local/plan/objects.ts";
+import type { LeaderHooks } from "#storage/local/replication-hooks.ts";
+import { replicatedVolumeController } from "./controller.ts";
+import { nodeSupportController } from "./node-support.ts";
+import { replicatedVolumes, startReplication } from "./resources.ts";
+import { replicationSetupController } from "./setup.ts";
+
+/** The controllers' cache has only the metadata of custom resources, so other controllers poll for their status. */
+const pollMs = { working: 1000, blocked: 5000 };
+/** Copies that take longer than this to connect are probably separated by a firewall. */
+const connectGraceMs = 30_000;
+
+export const leaderHooks: LeaderHooks = {
+  controllers: [replicationSetupController, nodeSupportController, replicatedVolumeController],
+  writes: [replicatedVolumes],
+  refusalOf,
+  ensureTwoCopies,
+  ensureUnreplicated,
+  growCopies,
+};
+
+function refusalOf(view: View, { spec }: PersistentVolumeClaim): string | undefined {
+  if (!isAddonEnabled(view, replicatedStorageAddonName))
+    return `the add-on is disabled: run "trivet enable ${replicatedStorageAddonName}"`;
+  if (spec.volumeMode === "Block" && allowsManyNodes(spec))
+    return "a replicated block volume is available on only one node at a time: use ReadWriteOnce, or volumeMode Filesystem";
+  return undefined;
+}
+
+function* ensureTwoCopies(claim: PersistentVolumeClaim, { node, id }: Handle, nowMs: number): Plan<boolean> {
+  const spec = { claim: keyOf(claim), storageClassName: storageClassOf(claim), origin: node };
+  const volume = (yield* find(replicatedVolumes, undefined, id)) ?? (yield* startReplication(id, spec));
+  if (phaseOf(volume) === "Healthy" && !isDeleted(volume)) return true;
+  const { metadata, status } = volume;
+  const isOverdue = nowMs - Date.parse(metadata.creationTimestamp ?? "") > connectGraceMs;
+  const isWorking = status?.phase === "Rebuilding" && (status.progress !== undefined || !isOverdue);
+  const isBlocked = status?.message !== undefined && !isWorking;
+  if (isBlocked) yield* record(claim, "Warning", "WaitingForSecondCopy", status.message ?? "");
+  yield* requeueAfter(isBlocked ? pollMs.blocked : pollMs.working);
+  return false;
+}
+
+function* ensureUnreplicated(id: string): Plan<boolean> {
+  const volume = yield* find(replicatedVolumes, undefined, id);
+  if (volume === undefined) return true;
+  if (!isDeleted(volume)) yield* remove(replicatedVolumes, volume);
+  yield* requeueAfter(pollMs.working);
+  return false;
+}
+
+/** DRBD's device can grow only after both images have. */
+function* growCopies(view: View, request: RequestOf<"grow">): Plan<Outcome<VolumeInfo>> {
+  const status = (yield* find(replicatedVolumes, undefined, request.id))?.status;
+  if (
+    status?.secondary === undefined ||
+    !status.current.includes(status.secondary) ||
+    status.phase === "Verifying"
+  )
+    return { state: "failed", message: "a replicated volume is expanded only while both copies are current" };
+  const outcome = yield* callNode(view, status.secondary, "grow", request);
+  return outcome.state === "done" ? yield* callNode(view, status.primary, "grow", request) : outcome;
+}

@@ -1,0 +1,82 @@
+/** The controller that prepares each node for replicated volumes, and publishes the result as a Node condition. */
+import { isAddonEnabled, isAddonsConfigChange } from "#control-plane/controllers/addons.ts";
+import { findCondition, setCondition } from "#control-plane/controllers/conditions.ts";
+import {
+  isAddOrDelete,
+  keyOf,
+  on,
+  patch,
+  requeueAfter,
+  self,
+} from "#control-plane/controllers/controller.ts";
+import type { Controller, Plan } from "#control-plane/controllers/controller.ts";
+import { equal } from "#control-plane/controllers/equality.ts";
+import { configMaps, nodes, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
+import type { Node } from "#control-plane/controllers/kubernetes.ts";
+import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
+import {
+  failureDomainAnnotation,
+  isReplicated,
+  replicatedStorageAddonName,
+  replicationCondition,
+} from "#kube/kinds/storage/replicated-volume.ts";
+import { backoff, callNode, nodeChanged, retryWithBackoff } from "#storage/local/plan/nodes.ts";
+import { updateMetadata } from "#storage/local/plan/objects.ts";
+
+const recheckMs = 60_000;
+
+export const nodeSupportController: Controller = {
+  name: "replicated-storage-nodes",
+  triggers: [
+    on(configMaps, (_changed, view) => view.list(nodes).map(keyOf), isAddonsConfigChange),
+    on(
+      persistentVolumes,
+      (volume, view) =>
+        isReplicated(volume) && !isAddonEnabled(view, replicatedStorageAddonName)
+          ? view.list(nodes).map(keyOf)
+          : [],
+      isAddOrDelete,
+    ),
+    on(nodes, self, nodeChanged),
+  ],
+  writes: [nodes],
+  concurrency: 4,
+  backoff,
+  *plan(view, name, nowMs) {
+    const node = view.get(nodes, undefined, name);
+    if (node === undefined) return;
+    const old = findCondition(node.status.conditions, replicationCondition);
+    // The condition also makes the nodes protect the volumes' ports.
+    if (
+      !isAddonEnabled(view, replicatedStorageAddonName) &&
+      !view.list(persistentVolumes).some(isReplicated)
+    ) {
+      if (old !== undefined) yield* patchCondition(node, { type: replicationCondition, $patch: "delete" });
+      return;
+    }
+    // A simulated (hollow) node has no kubelet endpoint.
+    if (!isNodeReady(node) || !node.status.daemonEndpoints?.kubeletEndpoint?.Port) return;
+    const outcome = yield* callNode(view, name, "prepareReplication", {});
+    if (outcome.state === "working") return;
+    if (outcome.state === "unreachable") retryWithBackoff(outcome.message);
+    if (outcome.state === "failed") yield* requeueAfter(recheckMs);
+    else
+      yield* updateMetadata(nodes, node, {
+        annotations: { [failureDomainAnnotation]: outcome.result.failureDomain || null },
+      });
+    const result =
+      outcome.state === "done"
+        ? {
+            status: "True",
+            reason: "DRBDAvailable",
+            message: "The node can store copies of replicated volumes",
+          }
+        : { status: "False", reason: "DRBDUnavailable", message: outcome.message };
+    const [condition] = setCondition(old && [old], { type: replicationCondition, ...result }, nowMs);
+    if (!equal(condition, old)) yield* patchCondition(node, condition);
+  },
+};
+
+function* patchCondition(node: Node, condition: unknown): Plan {
+  yield* patch(nodes, node, "strategic", { status: { conditions: [condition] } }, "status");
+}
