@@ -34,6 +34,7 @@ async function setUp(t: TestContext, storageClass = "replicated") {
   async function outdateSecondary(): Promise<void> {
     await cluster.setPower("n2", false);
     await cluster.waitForState(id, /^Degraded n1:/);
+    await cluster.waitFor(replicatedVolumes, id, ({ status }) => status?.degradedSince);
   }
   async function orphan(): Promise<void> {
     await cluster.patch(persistentVolumes, id, { spec: { persistentVolumeReclaimPolicy: "Retain" } });
