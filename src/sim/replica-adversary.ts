@@ -281,7 +281,7 @@ export class ReplicaAdversary {
       case "newDisk":
         if (!this.#canDestroy() || simulation.machines.length < 2) break;
         this.#crash(victim, true);
-        victim.discardData("a new disk");
+        victim.isMarkedCorrupt = victim.isRejoining = true;
         break;
     }
   }

@@ -299,5 +299,5 @@ function truncateSnapshots(): () => void {
 }
 
 function reuseId(machine: ReplicaMachine): void {
-  machine.keepsIdAfterDataLoss = true;
+  if (machine.isMarkedCorrupt) machine.discardData();
 }

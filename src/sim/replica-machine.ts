@@ -1,8 +1,4 @@
-/**
- * A simulated machine that runs the real replica with a simulated clock, disk, state database and network. It also
- * mirrors the startup logic of `open-replica.ts`: if its data is corrupt, or its cluster was replaced by a recovery, it
- * discards the data and rejoins with a new member ID. A replica is one member of Trivet's etcd-like datastore.
- */
+/** A simulated machine that starts and runs the real replica, with a simulated clock, disk, database and network. */
 
 import type { Backend } from "#lib/backend/backend.ts";
 import { FatalError } from "#lib/base/errors.ts";
@@ -10,13 +6,13 @@ import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { Recovery } from "#datastore/replica/backup/force-new-cluster.ts";
 import { applyWholeLog, forceNewCluster } from "#datastore/replica/backup/force-new-cluster.ts";
 import type { ClusterState } from "#datastore/replica/cluster-state.ts";
-import { isCorruptionError } from "#datastore/replica/errors.ts";
-import { shouldSaveMembers } from "#datastore/replica/identity-updater.ts";
 import { recoverLog } from "#datastore/replica/log/log-recovery.ts";
-import { newMemberId, parseMemberId } from "#datastore/replica/member-id.ts";
-import { announceAddress } from "#datastore/replica/peers/announce-address.ts";
-import { createGreeting, successionOf, advertisedSuccession } from "#datastore/replica/peers/succession.ts";
-import { ReplicaNode } from "#datastore/replica/replica-node.ts";
+import { parseMemberId } from "#datastore/replica/member-id.ts";
+import { ClusterSupersededError, successionOf } from "#datastore/replica/peers/succession.ts";
+import type { ReplicaIdentity } from "#datastore/replica/identity-file.ts";
+import { openReplica } from "#datastore/replica/open-replica.ts";
+import type { ReplicaDirectory, ReplicaHost } from "#datastore/replica/replica-host.ts";
+import type { ReplicaNode } from "#datastore/replica/replica-node.ts";
 import type { MemberRecord, RoleTargets } from "#datastore/replica/types.ts";
 import type { Applied, Store } from "#datastore/store/store.ts";
 import type { Succession } from "#datastore/replica/peers/peer-messages.ts";
@@ -69,10 +65,6 @@ interface CrashPlan {
 }
 
 export class ReplicaMachine {
-  /** Changes when the machine discards its data and rejoins. */
-  memberId: string;
-  /** Changes when a recovered cluster replaces the machine's cluster. */
-  clusterId: string;
   /** The peer address. A change takes effect at the next start. */
   address: string;
   /**
@@ -101,18 +93,13 @@ export class ReplicaMachine {
   incarnation = 0;
   /** If set, the machine crashes during a disk or state operation, after the given number of operations. */
   crashPlan: CrashPlan | undefined;
-  /** A deliberate bug: the machine keeps its member ID after losing its data. */
-  keepsIdAfterDataLoss = false;
   /** The speed of the machine's clock, where 1 is accurate. */
   readonly clockRate: number;
   #clockErrorMs = 0;
   #deferred: (() => void)[] = [];
   #pendingCrash: { node: ReplicaNode | undefined; plan: CrashPlan } | undefined;
-  /** The last known members, initially from the join grant. */
-  #peers: MemberRecord[];
-  /** The log index at which `#peers` was current. */
-  #peersAsOf = 0;
-  #replaces: MemberRecord | undefined;
+  #identity: ReplicaIdentity;
+  #saveMembers: (() => void) | undefined;
   /** The replacement cluster that the machine learned of while running. */
   #succession: Succession | undefined;
   readonly #options: MachineOptions;
@@ -121,17 +108,25 @@ export class ReplicaMachine {
     member: { id: string; name: string; number: number; peers: MemberRecord[]; clockRate: number },
     options: MachineOptions,
   ) {
-    this.memberId = member.id;
-    this.clusterId = options.clusterId;
+    this.#identity = { format: 1, memberId: member.id, clusterId: options.clusterId, peers: member.peers };
     this.address = `${member.name}:1`;
     this.name = member.name;
     this.number = member.number;
     this.clockRate = member.clockRate;
-    this.#peers = member.peers;
     this.#options = options;
     this.disk = new SimulatedDisk(options.random);
     this.state = new SimulatedState(options.random);
     this.durableLog = this.#observeLog();
+  }
+
+  /** Changes when the machine discards its data and rejoins. */
+  get memberId(): string {
+    return this.#identity.memberId;
+  }
+
+  /** Changes when a recovered cluster replaces the machine's cluster. */
+  get clusterId(): string {
+    return this.#identity.clusterId;
   }
 
   /** The Raft node ID. */
@@ -156,26 +151,32 @@ export class ReplicaMachine {
     return this.durableLog.holds(index, term);
   }
 
-  /** Starts the process. Corrupt data is discarded if an injected fault explains it; otherwise the error is thrown. */
-  start(): void {
-    this.incarnation++;
+  /** Starts the process, which takes no simulated time. Rejects on corruption that no injected fault explains. */
+  async start(): Promise<void> {
+    const incarnation = ++this.incarnation;
     this.isPaused = false;
-    try {
-      const succession = this.#findSuccession();
-      if (succession !== undefined)
-        this.discardData("the cluster was recovered without this member", succession);
-      if (this.isMarkedCorrupt) this.#replaceIfPossible("corruption was detected at runtime");
-      this.#open();
-    } catch (error) {
-      this.#options.network.detach(this.id);
-      this.node = undefined;
-      this.incarnation++;
-      if (error instanceof CrashSignal) return;
-      if (!isCorruptionError(error) || !this.mayBeCorrupt) throw error;
-      this.discardData(String(error));
-      this.#open();
-    }
-    this.#rejoin();
+    const { events, settings } = this.#options;
+    const replica = await openReplica(
+      {
+        dataDir: this.name,
+        listen: { host: this.name, port: 1 },
+        advertise: this.address,
+        peerAddresses: Object.fromEntries(this.addressHints),
+        mode: { type: "restart" },
+        targets: settings.targets,
+      },
+      this.#host(),
+      (error) => {
+        if (incarnation !== this.incarnation) return;
+        if (error instanceof ClusterSupersededError) events.onClusterReplaced(this);
+        else events.onFatal(this, error);
+      },
+    );
+    if (incarnation !== this.incarnation) return;
+    this.node = replica.node;
+    // A sole member keeps its data. It has opened, so the fault has passed.
+    if (this.isMarkedCorrupt) this.isMarkedCorrupt = this.mayBeCorrupt = false;
+    this.#watchRejoining();
   }
 
   /** Kills the process. With `powerCut`, unflushed writes may also be lost or torn. */
@@ -223,12 +224,6 @@ export class ReplicaMachine {
     this.#clockErrorMs += byMs;
   }
 
-  #replaceIfPossible(reason: string): void {
-    this.isMarkedCorrupt = false;
-    if (this.#peers.some(({ id }) => id !== this.memberId)) this.discardData(reason);
-    else this.mayBeCorrupt = false;
-  }
-
   #observeLog(): DurableLog {
     return new DurableLog((index, term, content) =>
       this.#options.events.onDurable(this, index, term, content),
@@ -237,26 +232,8 @@ export class ReplicaMachine {
 
   /** Returns true if this machine has the current address of `other`. */
   knows(other: ReplicaMachine): boolean {
-    return this.#peers.some(
+    return this.#identity.peers.some(
       ({ name, address }) => name !== this.name && (this.addressHints.get(name) ?? address) === other.address,
-    );
-  }
-
-  /** Queries the reachable peers for a recovered cluster that has replaced this machine's cluster. */
-  #findSuccession(): Succession | undefined {
-    const greeting = createGreeting(this.id, this.clusterId);
-    const responses = this.#peers
-      .filter(({ id }) => id !== this.memberId && id !== this.#replaces?.id)
-      .map(({ name, address }) =>
-        this.#options.network.handshake(greeting, this.addressHints.get(name) ?? address),
-      );
-    const remembered =
-      this.#succession?.formerIds.includes(this.clusterId) === true ? this.#succession : undefined;
-    return (
-      remembered ??
-      responses
-        .map((response) => (response === undefined ? undefined : successionOf(response, this.clusterId)))
-        .find((succession) => succession !== undefined)
     );
   }
 
@@ -278,111 +255,80 @@ export class ReplicaMachine {
     );
     this.disk.wipe();
     this.durableLog = this.#observeLog();
-    this.clusterId = recovery.clusterId;
-    [this.#peers, this.#peersAsOf] = [[], 0];
+    this.#identity = { ...this.#identity, clusterId: recovery.clusterId, peers: [], asOf: 0 };
     return state;
   }
 
-  /** Discards all data and the member ID in order to rejoin, as `open-replica.ts` does. */
-  discardData(reason: string, succession?: Succession): void {
-    this.trace(`discards its data: ${reason}`);
-    const members = this.#peers;
-    const ownRecord = members.find(({ id }) => id === this.memberId) ?? this.#replaces;
-    if (ownRecord === undefined)
-      throw new FatalError("corrupt", `${this.name} is missing from its own member list: ${reason}`);
-    const peers =
-      succession?.members ?? members.filter(({ id }) => id !== this.memberId && id !== ownRecord.id);
-    if (peers.length === 0) throw new FatalError("corrupt", `no other member has the data: ${reason}`);
+  discardData(): void {
     this.disk.wipe();
     this.state.wipe();
     this.#options.events.onDataLost(this.id, this.durableLog);
     this.durableLog = this.#observeLog();
-    if (this.keepsIdAfterDataLoss) return;
-    this.clusterId = succession?.clusterId ?? this.clusterId;
-    this.#replaces = ownRecord;
-    [this.#peers, this.#peersAsOf] = [peers, 0];
-    this.memberId = newMemberId(this.#options.random);
-    this.isRejoining = true;
-    this.mayBeCorrupt = false;
+    this.isMarkedCorrupt = this.mayBeCorrupt = false;
   }
 
   trace(line: string): void {
     this.#options.events.trace(`${this.name} ${line}`);
   }
 
-  #open(): void {
-    const { settings, network } = this.#options;
-    const { incarnation, clusterId, address } = this;
+  #host(): ReplicaHost {
+    const { settings, network, random } = this.#options;
     const hooks = this.#processHooks();
-    const clock = this.#clock();
-    const logger = this.#logger();
-    const node = new ReplicaNode({
-      config: {
-        memberId: this.memberId,
-        keptLogBytes: settings.keptLogBytes,
-        segmentBytes: settings.segmentBytes,
-        snapshotChunkBytes: settings.snapshotChunkBytes,
-        timeoutMs: settings.timeoutMs,
+    return {
+      clock: this.#clock(),
+      random,
+      logger: this.#logger(),
+      config: settings,
+      directory: this.#directory(),
+      listen: async (options) => {
+        const transport = new SimulatedTransport({ ...options, address: this.address, network, hooks });
+        return Object.assign(transport, {
+          port: 1,
+          setTls() {},
+          close: async () => network.detach(options.id),
+        });
       },
-      ports: {
-        clock,
-        random: this.#options.random,
-        disk: this.disk.mount(hooks),
-        state: this.state.mount(hooks),
-        transport: new SimulatedTransport({
-          id: this.id,
-          address,
-          clusterId,
-          addressHints: this.addressHints,
-          savedAddresses: new Map(this.#peers.map((peer) => [peer.name, peer.address])),
-          network,
-          hooks,
-          successor: () => advertisedSuccession(this.node?.view.cluster()),
-          onClusterReplaced: (succession) => this.#onClusterReplaced(succession),
-        }),
-        logger,
+      querySuccessor: async (peers, greeting) =>
+        peers
+          .flatMap(({ address }) => network.handshake(greeting, address) ?? [])
+          .flatMap((response) => successionOf(response, greeting.clusterId) ?? [])[0],
+      // The member list is saved when the process ends, so it is never older than the one in the store.
+      everySecond: (task) => {
+        this.#saveMembers = task;
+        return () => (this.#saveMembers = undefined);
       },
-      targets: settings.targets,
-      peers: this.#peers,
-      clusterId,
-      onFatal: (error) => {
-        if (incarnation === this.incarnation) this.#onFatal(error);
-      },
-    });
-    this.node = node;
-    node.start();
-    void announceAddress(node, this.memberId, { address }, { clock, logger });
+    };
   }
 
-  /** The simulation restarts the process, which then joins the replacement cluster. */
-  #onClusterReplaced(succession: Succession): void {
-    this.#succession = succession;
-    this.#options.events.onClusterReplaced(this);
+  #directory(): ReplicaDirectory {
+    const hooks = this.#processHooks();
+    const writeIdentity = (identity: ReplicaIdentity): void => void (this.#identity = identity);
+    return {
+      load: () => this.#identity,
+      mount: () => ({ disk: this.disk.mount(hooks), state: this.state.mount(hooks) }),
+      writeIdentity,
+      updateIdentity: async (identity) => writeIdentity(identity),
+      membersInStore: () => undefined,
+      isMarkedCorrupt: () => this.isMarkedCorrupt,
+      markCorrupt: () => (this.isMarkedCorrupt ||= hooks.isAlive()),
+      readSuccession: () => this.#succession,
+      writeSuccession: (succession) => (this.#succession = succession),
+      replace: (identity, supersededClusterId) => {
+        if (supersededClusterId === undefined && !this.mayBeCorrupt && !this.isMarkedCorrupt)
+          throw new FatalError("corrupt", `${this.name} found corruption that no fault explains`);
+        this.trace("discards its data");
+        this.discardData();
+        writeIdentity(identity);
+        this.#succession = undefined;
+        this.isRejoining = true;
+      },
+    };
   }
 
-  #onFatal(error: Error): void {
-    this.#options.events.onFatal(this, error);
-  }
-
-  /** Retries until the cluster has admitted this machine with its new ID. */
-  #rejoin(): void {
-    const old = this.#replaces;
-    const { node, incarnation } = this;
-    if (old === undefined || node === undefined) return;
+  #watchRejoining(): void {
     // A spare (a member outside the Raft group) has no data, and learns of its membership from the leader's report.
-    const isMember = (): boolean => node.view.cluster().members.some(({ id }) => id === this.memberId);
-    if (isMember()) {
-      if (this.isRejoining) this.trace("rejoined the cluster");
-      this.isRejoining = false;
-      return;
-    }
-    const retry = (): void => this.#later(1000, () => incarnation === this.incarnation && this.#rejoin());
-    node
-      .admin("replaceMember", old.id, { ...old, id: this.memberId, address: this.address })
-      .then(retry, (error: unknown) => {
-        if (incarnation === this.incarnation) this.trace(`failed to rejoin: ${String(error)}`);
-        retry();
-      });
+    if (this.node?.view.cluster().members.some(({ id }) => id === this.memberId)) this.isRejoining = false;
+    else if (this.isRejoining) this.#later(1000, () => this.#watchRejoining());
   }
 
   #processHooks(): DiskHooks & Parameters<SimulatedState["mount"]>[0] & TransportHooks {
@@ -416,10 +362,8 @@ export class ReplicaMachine {
   }
 
   #endProcess(): void {
-    // A real node saves the member list in its identity file while it runs.
-    const known = this.node?.view.knownMembers();
-    if (known !== undefined && shouldSaveMembers(known, { memberId: this.memberId, asOf: this.#peersAsOf }))
-      [this.#peers, this.#peersAsOf] = [known.members, known.asOf];
+    this.#saveMembers?.();
+    this.#saveMembers = undefined;
     this.#options.network.detach(this.id);
     this.node = undefined;
     this.incarnation++;

@@ -79,6 +79,8 @@ export class ReplicaSimulation {
   readonly #clocks: SeededRandom;
   /** The maximum clock drift as a fraction. It is often 0. */
   readonly #drift: number;
+  /** Starts in progress. They complete before time advances. */
+  readonly #starts = new Map<ReplicaMachine, Promise<void>>();
   readonly #touched = new Set<ReplicaMachine>();
   #failure: Error | undefined;
   #hash = 0;
@@ -219,15 +221,23 @@ export class ReplicaSimulation {
   }
 
   start(machine: ReplicaMachine): void {
-    if (machine.isRunning || machine.isRemoved || machine.isLost) return;
+    if (machine.isRunning || this.#starts.has(machine) || machine.isRemoved || machine.isLost) return;
     if (machine.clusterId !== this.#clusterId && !this.#canReachNewCluster(machine)) {
       this.time.after(200, () => this.start(machine));
       return;
     }
     this.trace(`-- start ${machine.name}`);
     this.#options.patchMachine?.(machine);
-    machine.start();
-    if (machine.node !== undefined) this.#options.patchMachine?.(machine);
+    const started = machine.start().then(
+      () => this.#options.patchMachine?.(machine),
+      (error: Error) => {
+        if (!(error instanceof CrashSignal)) this.#failure ??= error;
+      },
+    );
+    this.#starts.set(
+      machine,
+      started.finally(() => this.#starts.delete(machine)),
+    );
   }
 
   /**
@@ -284,6 +294,7 @@ export class ReplicaSimulation {
   }
 
   async #step(untilMs: number): Promise<boolean> {
+    for (const started of this.#starts.values()) await started;
     const hasMore = this.time.step(untilMs);
     // Let all promise continuations run. The nextTick callback fires once the microtask queue is empty.
     await new Promise<void>((resolve) => {
@@ -312,7 +323,6 @@ export class ReplicaSimulation {
       return;
     }
     this.trace(`-- ${machine.name} stopped with a fatal error: ${error.message}`);
-    machine.isMarkedCorrupt = true;
     this.time.after(0, () => machine.crash(false));
     this.time.after(500, () => this.start(machine));
   }

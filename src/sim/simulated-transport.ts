@@ -6,11 +6,12 @@
  */
 
 import type { NodeId } from "#datastore/raft/types.ts";
-import { AddressBook } from "#datastore/replica/peers/address-book.ts";
+import type { ListenOptions } from "#datastore/replica/replica-host.ts";
+import type { AddressBook } from "#datastore/replica/peers/address-book.ts";
 import { decodeFrame } from "#datastore/replica/peers/frames.ts";
 import { createGreeting, successionOf } from "#datastore/replica/peers/succession.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "#datastore/replica/ports.ts";
-import type { Greeting, Succession } from "#datastore/replica/peers/peer-messages.ts";
+import type { Greeting } from "#datastore/replica/peers/peer-messages.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import type { SimulatedLinks } from "./simulated-links.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
@@ -159,19 +160,10 @@ export interface TransportHooks {
   isPaused(): boolean;
 }
 
-export interface SimulatedTransportOptions {
-  id: NodeId;
+export interface SimulatedTransportOptions extends ListenOptions {
   address: string;
-  clusterId: string;
-  /** Peer addresses by name that an administrator supplied after a move. */
-  addressHints: ReadonlyMap<string, string>;
-  /** Peer addresses by name from the machine's previous run. */
-  savedAddresses: ReadonlyMap<string, string>;
   network: SimulatedNetwork;
   hooks: TransportHooks;
-  /** Returns the announcement for members of the clusters that this cluster replaced. */
-  successor(): Succession | undefined;
-  onClusterReplaced(succession: Succession): void;
 }
 
 export class SimulatedTransport implements PeerTransport {
@@ -183,7 +175,7 @@ export class SimulatedTransport implements PeerTransport {
 
   constructor(options: SimulatedTransportOptions) {
     this.#options = options;
-    this.#addresses = new AddressBook(options.addressHints, options.savedAddresses);
+    this.#addresses = options.addresses;
   }
 
   start(events: PeerTransportEvents): void {
@@ -236,7 +228,7 @@ export class SimulatedTransport implements PeerTransport {
       else this.#addresses.markFailed(peer, address);
       if (response === undefined) continue;
       const succession = successionOf(response, clusterId);
-      if (succession !== undefined) this.#options.onClusterReplaced(succession);
+      if (succession !== undefined) this.#options.onSuperseded(succession);
       if (response.clusterId === clusterId) this.#learnMovedPeers(response);
     }
   }

@@ -8,7 +8,8 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { testLogger } from "#datastore/replica/cluster.test-support.ts";
 import { readReplicaIdentity } from "#datastore/replica/identity-file.ts";
 import { openReplica } from "#datastore/replica/open-replica.ts";
-import type { OpenReplica, ReplicaSettings } from "#datastore/replica/open-replica.ts";
+import type { OpenReplica } from "#datastore/replica/open-replica.ts";
+import { type ReplicaSettings, realHost } from "#datastore/replica/real-host.ts";
 import { createPeerTls } from "#datastore/replica/peers/certificates.test-support.ts";
 import { SnapshotReader } from "#datastore/store/snapshot.ts";
 import { FileStateDirectory } from "#datastore/store/state-directory.ts";
@@ -31,7 +32,7 @@ async function start(
   mode: ReplicaSettings["mode"] = { type: "restart" },
 ): Promise<OpenReplica> {
   const settings = { dataDir: join(directory, name), listen: { host: "127.0.0.1", port: 0 }, tls, mode };
-  const replica = await openReplica(settings, testLogger(name), (error) => {
+  const replica = await openReplica(settings, realHost(settings, testLogger(name)), (error) => {
     throw error;
   });
   await until(() => replica.node.status().ready, "a leader");

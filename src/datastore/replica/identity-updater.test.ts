@@ -8,6 +8,7 @@ import { test } from "node:test";
 import { readReplicaIdentity, writeReplicaIdentity } from "./identity-file.ts";
 import type { ReplicaIdentity } from "./identity-file.ts";
 import { startIdentityUpdater, newestKnownMembers } from "./identity-updater.ts";
+import { type ReplicaSettings, realHost } from "./real-host.ts";
 import type { MemberRecord } from "./types.ts";
 
 const memberAt = (name: string, address: string): MemberRecord => ({
@@ -29,9 +30,11 @@ test("a store that a power cut rolled back does not overwrite newer peer address
   const savedAddress = () =>
     readReplicaIdentity(dataDir)?.peers.find(({ name }) => name === "node2")?.address;
 
+  const logger = { debug() {}, info() {}, warn: assert.fail, error: assert.fail };
+  const host = realHost({ dataDir } as ReplicaSettings, logger);
   let known = { members: [own, memberAt("node2", "moved:2")], asOf: 20 };
   const runUpdater = async () => {
-    const stop = startIdentityUpdater(dataDir, readReplicaIdentity(dataDir)!, () => known, assert.ifError);
+    const stop = startIdentityUpdater(host, readReplicaIdentity(dataDir)!, () => known);
     // The second poll finds the first write in progress.
     t.mock.timers.tick(2000);
     await stop();

@@ -5,17 +5,9 @@
  * store.
  */
 
-import { toError } from "#lib/base/errors.ts";
-import { everySecond } from "./every-second.ts";
 import type { ReplicaIdentity } from "./identity-file.ts";
-import { updateReplicaIdentity } from "./identity-file.ts";
-import type { MemberRecord } from "./types.ts";
-
-/** A member list, and the log index at which it was current. */
-export interface KnownMembers {
-  members: MemberRecord[];
-  asOf: number;
-}
+import type { ReplicaHost } from "./replica-host.ts";
+import type { KnownMembers, MemberRecord } from "./types.ts";
 
 /** Whether the member list should replace the saved list. */
 export function shouldSaveMembers(
@@ -40,23 +32,22 @@ export function newestKnownMembers(
  * is no longer being written.
  */
 export function startIdentityUpdater(
-  dataDir: string,
+  host: Pick<ReplicaHost, "directory" | "everySecond" | "logger">,
   identity: ReplicaIdentity,
   getMembers: () => KnownMembers,
-  onError: (error: Error) => void,
 ): () => Promise<void> {
   let written = identity;
   let writing: Promise<void> | undefined;
   const save = async (next: ReplicaIdentity): Promise<void> => {
     try {
-      await updateReplicaIdentity(dataDir, next);
+      await host.directory.updateIdentity(next);
       written = next;
     } catch (error) {
-      onError(toError(error));
+      host.logger.warn("failed to update replica.json", { error: String(error) });
     }
     writing = undefined;
   };
-  const stopPolling = everySecond(() => {
+  const stopPolling = host.everySecond(() => {
     if (writing !== undefined) return;
     const current = getMembers();
     if (!shouldSaveMembers(current, written)) return;

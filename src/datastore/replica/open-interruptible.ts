@@ -7,7 +7,7 @@
 import type { Logger } from "#lib/base/ports.ts";
 import { toError } from "#lib/base/errors.ts";
 import { InterruptibleReplica } from "./interruptible-replica.ts";
-import type { ReplicaSettings } from "./open-replica.ts";
+import { type ReplicaSettings, realHost } from "./real-host.ts";
 import { openReplica } from "./open-replica.ts";
 import { ClusterSupersededError } from "./peers/succession.ts";
 import type { ReplicaStatus } from "./types.ts";
@@ -40,8 +40,10 @@ export async function openInterruptible(
     );
   };
   ref.replica = await InterruptibleReplica.open(
-    (port, tls = settings.tls) =>
-      openReplica({ ...(port === undefined ? settings : withPort(settings, port)), tls }, logger, onFatal),
+    (port, tls = settings.tls) => {
+      const current = { ...(port === undefined ? settings : withPort(settings, port)), tls };
+      return openReplica(current, realHost(current, logger), onFatal);
+    },
     (status) => events.onStatus(status),
   );
   return ref.replica;

@@ -7,7 +7,7 @@ import { StatusError, toError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { BackendClient } from "./session/backend-client.ts";
 import type { BackupChunk } from "./backup/backup-source.ts";
-import type { ReplicaSettings } from "./open-replica.ts";
+import type { ReplicaSettings } from "./real-host.ts";
 import type { FromThread, ToThread } from "./thread-messages.ts";
 import { deserializeError } from "./thread-messages.ts";
 import type {

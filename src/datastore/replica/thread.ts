@@ -11,7 +11,7 @@ import { collectWhenIdle } from "#lib/host/idle-collection.ts";
 import { BackendServer } from "./session/backend-server.ts";
 import type { InterruptibleReplica } from "./interruptible-replica.ts";
 import { openInterruptible } from "./open-interruptible.ts";
-import type { ReplicaSettings } from "./open-replica.ts";
+import type { ReplicaSettings } from "./real-host.ts";
 import type { FromThread, SerializedError, ToThread } from "./thread-messages.ts";
 import type { PeerTls } from "./types.ts";
 import type { AdminMethod } from "./peers/peer-messages.ts";

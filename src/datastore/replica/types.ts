@@ -213,6 +213,12 @@ export interface ReplicaOptions {
   onFatal?: (error: Error) => void;
 }
 
+/** A member list, and the log index at which it was current. */
+export interface KnownMembers {
+  members: MemberRecord[];
+  asOf: number;
+}
+
 /** The leader's response to `addMember`. It is sent to the joining node as JSON. */
 export interface JoinGrant {
   clusterId: string;

@@ -11,7 +11,7 @@ import type { WitnessPki } from "#cluster/pki/pki.ts";
 import { readWitnessPki, writeWitnessPki } from "#cluster/pki/pki.ts";
 import { scheduleRenewal } from "#cluster/pki/renewal-schedule.ts";
 import { wildcardAddress } from "#kube/kinds/ip-families.ts";
-import type { ReplicaSettings } from "#datastore/replica/open-replica.ts";
+import type { ReplicaSettings } from "#datastore/replica/real-host.ts";
 import { openInterruptible } from "#datastore/replica/open-interruptible.ts";
 import { memberWarnings } from "#datastore/replica/roles/member-warnings.ts";
 import type { PeerTls } from "#datastore/replica/types.ts";

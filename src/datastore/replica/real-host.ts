@@ -1,0 +1,138 @@
+/** Gives a replica the files of its data directory, TLS connections to its peers, and the system clock. */
+
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { FatalError } from "#lib/base/errors.ts";
+import type { Logger } from "#lib/base/ports.ts";
+import { writeFileAtomicSync } from "#lib/host/files.ts";
+import { parseJson } from "#lib/base/validate.ts";
+import { FileStateDirectory } from "#datastore/store/state-directory.ts";
+import { readStoredMeta } from "#datastore/store/stored-format.ts";
+import { parsePosition } from "#datastore/store/tables.ts";
+import { FileDisk } from "./log/disk.ts";
+import {
+  replicaDataFiles,
+  readReplicaIdentity,
+  updateReplicaIdentity,
+  writeReplicaIdentity,
+} from "./identity-file.ts";
+import { TlsTransport } from "./peers/peer-transport.ts";
+import type { TlsTransportOptions } from "./peers/peer-transport.ts";
+import { recoverIfRequested } from "./backup/recover.ts";
+import { realClock, realRandom } from "./real-ports.ts";
+import { querySuccessor } from "./peers/succession.ts";
+import type { KnownMembers, ReplicaOptions } from "./types.ts";
+import { parseClusterState } from "./cluster-state.ts";
+import { successionSchema } from "./peers/peer-messages.ts";
+import { everySecond } from "./every-second.ts";
+import type { ReplicaDirectory, ReplicaHost } from "./replica-host.ts";
+
+/**
+ * The ReplicaOptions that can be sent to a worker thread. `guest`, another service that shares the peer port, works
+ * only without a worker thread.
+ */
+export type ReplicaSettings = Omit<ReplicaOptions, "logger" | "onFatal"> & Pick<TlsTransportOptions, "guest">;
+
+/** How long a start waits for each response of a peer before it assumes that the cluster has not been superseded. */
+const successorQueryTimeoutMs = 1000;
+
+export function realHost(settings: ReplicaSettings, logger: Logger): ReplicaHost {
+  const { dataDir, tls, advertise, formatHold } = settings;
+  return {
+    clock: realClock,
+    random: realRandom,
+    logger,
+    everySecond,
+    directory: fileDirectory(dataDir, logger),
+    config: { holdsFormat: () => formatHold !== undefined && existsSync(formatHold) },
+    listen: (options) =>
+      TlsTransport.listen({
+        ...settings,
+        ...options,
+        logger,
+        ...(advertise === undefined ? {} : { address: advertise }),
+      }),
+    querySuccessor: (peers, greeting) =>
+      querySuccessor({ peers, greeting, tls, timeoutMs: successorQueryTimeoutMs }),
+  };
+}
+
+function fileDirectory(dataDir: string, logger: Logger): ReplicaDirectory {
+  const corruptionMarker = join(dataDir, "damage.txt");
+  const successionFile = join(dataDir, "succession.json");
+  const damagedDir = join(dataDir, "damaged");
+  return {
+    load() {
+      mkdirSync(dataDir, { recursive: true, mode: 0o700 });
+      recoverIfRequested(dataDir, logger);
+      const identity = readReplicaIdentity(dataDir);
+      if (identity !== undefined) return identity;
+      rejectOrphanedLog(dataDir);
+      // A first start may have failed before it wrote an identity.
+      for (const name of replicaDataFiles) rmSync(join(dataDir, name), { recursive: true, force: true });
+      return undefined;
+    },
+    mount() {
+      const state = new FileStateDirectory(dataDir);
+      return { state, disk: new FileDisk(join(dataDir, "log"), () => state.busy) };
+    },
+    writeIdentity: (identity) => writeReplicaIdentity(dataDir, identity),
+    updateIdentity: (identity) => updateReplicaIdentity(dataDir, identity),
+    membersInStore: (store) => membersInStore(store === "current" ? dataDir : damagedDir),
+    isMarkedCorrupt: () => existsSync(corruptionMarker),
+    markCorrupt: (reason) => writeFileSync(corruptionMarker, reason),
+    readSuccession: () =>
+      existsSync(successionFile)
+        ? parseJson(successionSchema, readFileSync(successionFile), successionFile)
+        : undefined,
+    writeSuccession: (succession) => writeFileAtomicSync(successionFile, JSON.stringify(succession)),
+    replace(identity, supersededClusterId) {
+      // The last writes of a superseded cluster may still be needed, so they are never deleted automatically.
+      const archiveDir =
+        supersededClusterId === undefined ? damagedDir : join(dataDir, `superseded-${supersededClusterId}`);
+      if (archiveDir === damagedDir) rmSync(archiveDir, { recursive: true, force: true });
+      mkdirSync(archiveDir, { recursive: true, mode: 0o700 });
+      // After a crash, the old identity without its log would look intact. The marker covers that window.
+      writeFileSync(corruptionMarker, "the local datastore is being replaced");
+      for (const name of replicaDataFiles)
+        if (existsSync(join(dataDir, name))) renameSync(join(dataDir, name), join(archiveDir, name));
+      writeReplicaIdentity(dataDir, identity);
+      rmSync(corruptionMarker);
+      rmSync(successionFile, { force: true });
+    },
+  };
+}
+
+function membersInStore(directory: string): KnownMembers | undefined {
+  try {
+    const meta = readStoredMeta(join(directory, "state.db"));
+    const [cluster, position] = [meta.get("cluster"), meta.get("position")];
+    if (cluster === undefined || position === undefined) return undefined;
+    return { members: parseClusterState(cluster).members, asOf: parsePosition(position).index };
+  } catch {
+    // This store is corrupt too. The caller tries its next source.
+    return undefined;
+  }
+}
+
+/** Throws if a directory without an identity contains a log, so that its data is not deleted by mistake. */
+function rejectOrphanedLog(dataDir: string): void {
+  const log = join(dataDir, "log");
+  // The identity is durable before the first log segment is created.
+  if (statSync(log, { throwIfNoEntry: false }) !== undefined && readdirSync(log).length > 0) {
+    throw new FatalError(
+      "badDataDir",
+      `${dataDir} holds a replica's log, but replica.json is missing: replace it with a copy, restore the node ` +
+        'from a backup ("trivet restore FILE"), or, if the cluster has other nodes, run "trivet reset --yes --keep-volumes" and join again',
+    );
+  }
+}
