@@ -36,14 +36,14 @@ jobs:
         group:
           [
             addons,
-            dashboard,
-            ingress,
             api,
             clients,
             compat,
             conformance,
+            dashboard,
             docs,
             ha,
+            ingress,
             install,
             lab,
             migration,

@@ -1,5 +1,5 @@
 /**
- * Tests ingress proxy behaviour that only browsers rely on. `../ingress-cluster.test.ts` uses a real browser.
+ * Tests ingress proxy behaviour that only browsers rely on. `cluster.test.ts` uses a real browser.
  *
  * `../ingress.test.ts` runs these cases. Its fixture, `stage`, has an API server, Trivet's ingress controller and a
  * real nginx proxy. The Services v1, v2 and v3 are echo servers.

@@ -1,30 +1,30 @@
 /**
- * Tests the `ingress` add-on with real nginx and without containers. `ingress-cluster.test.ts` tests it on real nodes.
+ * Tests the `ingress` add-on with real nginx and without containers. `cluster.test.ts` tests it on real nodes.
  *
  * The scenarios share one fixture, `stage`: an API server, the ingress controller and nginx. `stage.mark()` returns a
  * function that deletes the objects created after the call.
  */
 import { test } from "node:test";
 import { readTail } from "#lib/host/file-tail.ts";
-import { accessControlScenarios } from "../ingress/access-control.ts";
-import { authenticationScenarios } from "../ingress/authentication.ts";
-import { forwardingScenarios } from "../ingress/forwarding.ts";
-import { chartScenarios } from "../ingress/charts.ts";
-import { expectResponses, startPod } from "../ingress/clients.ts";
-import { browserScenarios } from "../ingress/browsers.ts";
-import { gatewayScenarios } from "../ingress/gateways.ts";
-import { grpcRouteScenarios } from "../ingress/grpc-routes.ts";
-import { guardScenarios } from "../ingress/guards.ts";
-import { httpRouteScenarios } from "../ingress/http-routes.ts";
-import { ingress, ingressScenarios } from "../ingress/ingresses.ts";
-import { acmeScenarios } from "../ingress/acme.ts";
-import { enableBesideAnotherServer, lifecycleScenarios } from "../ingress/lifecycle.ts";
-import { largeHeaderScenarios } from "../ingress/large-headers.ts";
-import { listenerScenarios } from "../ingress/listeners.ts";
-import { tlsRouteScenarios } from "../ingress/tls-routes.ts";
-import { ownAddressScenarios } from "../ingress/own-addresses.ts";
-import { secretFileScenarios } from "../ingress/secret-files.ts";
-import { named, service, skipUnlessNginx, startStage } from "../ingress/stage.ts";
+import { accessControlScenarios } from "./access-control.ts";
+import { authenticationScenarios } from "./authentication.ts";
+import { forwardingScenarios } from "./forwarding.ts";
+import { chartScenarios } from "./charts.ts";
+import { expectResponses, startPod } from "./clients.ts";
+import { browserScenarios } from "./browsers.ts";
+import { gatewayScenarios } from "./gateways.ts";
+import { grpcRouteScenarios } from "./grpc-routes.ts";
+import { guardScenarios } from "./guards.ts";
+import { httpRouteScenarios } from "./http-routes.ts";
+import { ingress, ingressScenarios } from "./ingresses.ts";
+import { acmeScenarios } from "./acme.ts";
+import { enableBesideAnotherServer, lifecycleScenarios } from "./lifecycle.ts";
+import { largeHeaderScenarios } from "./large-headers.ts";
+import { listenerScenarios } from "./listeners.ts";
+import { tlsRouteScenarios } from "./tls-routes.ts";
+import { ownAddressScenarios } from "./own-addresses.ts";
+import { secretFileScenarios } from "./secret-files.ts";
+import { named, service, skipUnlessNginx, startStage } from "./stage.ts";
 
 const scenarios = {
   ...ingressScenarios,

@@ -12,8 +12,8 @@ import { ingressPrograms } from "../../scripts/test-programs/ingress.ts";
 import { loadBalancerService, fetchPage, webPod } from "../network/addresses/web.ts";
 import { launchBrowser, skipUnlessBrowser } from "../dashboard/browser.ts";
 import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
-import { filter, gateway, route, rule } from "../ingress/scenarios.ts";
-import { skipUnlessNginx } from "../ingress/stage.ts";
+import { filter, gateway, route, rule } from "./scenarios.ts";
+import { skipUnlessNginx } from "./stage.ts";
 import { TestLab } from "../harness/lab.ts";
 
 async function statusAt(address: string, url = "http://demo.test"): Promise<string> {

@@ -1,9 +1,9 @@
 /** Tests the dashboard in multi-node labs, including a power failure of the node that serves the page. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { launchBrowser, skipUnlessBrowser, Visitor } from "../dashboard/browser.ts";
-import { retype } from "../dashboard/editing.ts";
-import { shopInLab, tokenOf } from "../dashboard/shop.ts";
+import { launchBrowser, skipUnlessBrowser, Visitor } from "./browser.ts";
+import { retype } from "./editing.ts";
+import { shopInLab, tokenOf } from "./shop.ts";
 import { skipUnlessSlow } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 
