@@ -9,6 +9,7 @@ import type { HttpRequest, HttpUser } from "#lib/base/http.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import type { WatchHub } from "#apiserver/registry/cache/watch-hub.ts";
 import type { RequestMeter } from "./metrics/request-meter.ts";
+import type { ApiServerOptions } from "./options.ts";
 import type { ResourceRegistry, Resource } from "#apiserver/registry/registry.ts";
 import type { RequestInfo } from "#apiserver/auth/request-info.ts";
 import type { Balancer } from "#apiserver/registry/services/balancer.ts";
@@ -31,6 +32,7 @@ export interface ApiCore {
   readonly balancer: Balancer;
   /** Records request metrics. */
   readonly meter: RequestMeter;
+  readonly checkEviction?: ApiServerOptions["checkEviction"];
 }
 
 /** The state of an authorized request. */

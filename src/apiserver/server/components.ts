@@ -80,6 +80,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     authorizer,
     balancer,
     meter: new RequestMeter(),
+    checkEviction: options.checkEviction,
   };
   const authenticator = createAuthenticator(registry, tokens, options.signOn, options.verifyNode);
   const flowControl = new FlowControlFilter(core, {

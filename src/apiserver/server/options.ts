@@ -9,6 +9,7 @@ import type { AnyKind } from "#kube/kinds/kind.ts";
 import type { Auditor } from "#apiserver/audit/auditor.ts";
 import type { ConfiguredAuth } from "#apiserver/auth/access.ts";
 import type { ServiceAccountKeys } from "#apiserver/auth/service-account-tokens.ts";
+import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 
 /** Connects to a node's kubelet for logs, exec, attach, port-forward and proxying. */
 export interface AgentDialer {
@@ -62,6 +63,8 @@ export interface ApiServerOptions {
   machines?: AvoidedAddresses;
   /** Plugins of other packages. They run before policies and webhooks. */
   extraAdmission?: readonly AdmissionPlugin[];
+  /** May throw a StatusError to refuse the eviction of a running pod from the node. */
+  checkEviction?: (registry: ResourceRegistry, node: string, warnings: string[]) => void;
   /** Returns the current errors of KMS plugins. Enables the `kms-providers` health check. */
   kmsProblems?: () => string[];
   /**

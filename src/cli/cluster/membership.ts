@@ -12,7 +12,7 @@ import {
 } from "#ops/setup/membership.ts";
 import { requireNotRegistryPrimary } from "#addons/registry/admin-client.ts";
 import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
-import { lastCopyPolicy, roleOf } from "../shared/flags.ts";
+import { lastCopyGuard, roleOf } from "../shared/flags.ts";
 import { trivetCommandElsewhere } from "../shared/hints.ts";
 import { json } from "../shared/output.ts";
 
@@ -63,7 +63,7 @@ export async function leaveCommand(
     );
   if (status.addons.enabled.includes("registry")) await requireNotRegistryPrimary(flags.dataDir, status.node);
   await context.progress.step(`removing node ${status.node} from the cluster`, async () => {
-    await leaveCluster(flags.dataDir, status, lastCopyPolicy(context, flags));
+    await leaveCluster(flags.dataDir, status, lastCopyGuard(context, flags));
     return "removed";
   });
   await removeNodeFromHost(context, flags);
@@ -75,6 +75,6 @@ export async function removeNodeCommand(
   flags: { dataDir: string; force?: boolean } & LastCopyFlags,
 ): Promise<void> {
   const name = await resolveNodeName(flags.dataDir, node);
-  await removeOtherNode(flags.dataDir, name, flags.force === true, lastCopyPolicy(context, flags));
+  await removeOtherNode(flags.dataDir, name, flags.force === true, lastCopyGuard(context, flags));
   context.print(`node ${name} was removed from the cluster`);
 }

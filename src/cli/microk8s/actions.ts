@@ -24,7 +24,7 @@ import { disableCommand, enableCommand } from "../addons/actions.ts";
 import { startCommand, stopCommand, stopPodsCommand } from "../node/actions.ts";
 import { addonTeardown as teardown } from "../shared/addon-teardown.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { lastCopyPolicy, roleOf } from "../shared/flags.ts";
+import { lastCopyGuard, roleOf } from "../shared/flags.ts";
 import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
 
 interface Flags {
@@ -147,7 +147,7 @@ export async function joinCommand(
     { context, dataDir: flags.dataDir, teardown },
     url,
     roleOf(flags),
-    lastCopyPolicy(context, flags),
+    lastCopyGuard(context, flags),
   );
   if (outcome === "joined") return context.print("Successfully joined the cluster.");
   // Ansible roles tolerate this failure if they find MicroK8s' words on standard output.
@@ -159,7 +159,7 @@ export async function leaveCommand(
   context: CommandContext,
   { dataDir, ...flags }: Flags & LastCopyFlags,
 ): Promise<void> {
-  const hasLeft = await leaveToSingleNode({ context, dataDir, teardown }, lastCopyPolicy(context, flags));
+  const hasLeft = await leaveToSingleNode({ context, dataDir, teardown }, lastCopyGuard(context, flags));
   context.print(`This node is ${hasLeft ? "now" : "already"} a single-node cluster.`);
 }
 
@@ -169,7 +169,7 @@ export async function removeNodeCommand(
   { dataDir, force = false, ...flags }: Flags & LastCopyFlags & { force?: boolean },
 ): Promise<void> {
   requireControlPlane(dataDir);
-  const wasMember = await removeDepartedNode(dataDir, node, force, lastCopyPolicy(context, flags));
+  const wasMember = await removeDepartedNode(dataDir, node, force, lastCopyGuard(context, flags));
   context.print(
     `Node ${node} ${wasMember ? "was removed from" : "has already left, or was never in"} the cluster.`,
   );

@@ -7,7 +7,7 @@ import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import { deleteVolumes, describeVolumeRemoval } from "#storage/local/node/removal.ts";
 import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { lastCopyPolicy } from "../shared/flags.ts";
+import { lastCopyGuard } from "../shared/flags.ts";
 import type { LastCopyFlags } from "../shared/flags.ts";
 import { isDataDirectory, removeDataDirectory } from "#ops/reset/data-directory.ts";
 import type { AddressFlags } from "#ops/setup/address-change.ts";
@@ -111,10 +111,7 @@ export async function resetCommand(
         ? `reset removes this node (${dataDir}), except for its local volumes and backups: confirm with "trivet reset --yes --keep-volumes"`
         : `reset permanently removes this node with all its containers and data (${dataDir}): confirm with "--yes", or keep its local volumes with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
     );
-  if (flags.keepVolumes !== true) {
-    const { guardOwnCopies } = await import("#storage/replication/admin/own-copies.ts");
-    await guardOwnCopies(dataDir, lastCopyPolicy(context, flags));
-  }
+  if (flags.keepVolumes !== true) await lastCopyGuard(context, flags)(dataDir);
   await removeNodeFromHost(context, flags);
   unlinkCommands(context.launcher, dataDir);
 }

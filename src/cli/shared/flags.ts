@@ -9,7 +9,7 @@ import type { NodeRole } from "#cluster/state/token.ts";
 import { identityKeys, defaultConfigPath, settingKeys, settings } from "#ops/config/settings.ts";
 import type { SettingKey } from "#ops/config/settings.ts";
 import type { Sources } from "#ops/config/sources.ts";
-import type { LastCopyPolicy } from "#ops/setup/last-copies.ts";
+import type { DataGuard } from "#ops/setup/membership.ts";
 import type { CommandContext } from "./context.ts";
 
 export function dataDir(command: Command): Command {
@@ -98,8 +98,10 @@ export interface LastCopyFlags {
   discardLastCopy?: boolean;
 }
 
-export function lastCopyPolicy({ progress }: CommandContext, flags: LastCopyFlags): LastCopyPolicy {
-  return { mayDiscard: flags.discardLastCopy === true, warn: (text) => progress.line(text) };
+export function lastCopyGuard({ progress }: CommandContext, flags: LastCopyFlags): DataGuard {
+  const policy = { mayDiscard: flags.discardLastCopy === true, warn: (text: string) => progress.line(text) };
+  return async (directory, node) =>
+    (await import("#storage/replication/admin/own-copies.ts")).guardLastCopies(directory, node, policy);
 }
 
 export function parseVoters(text: string): number {

@@ -1,12 +1,8 @@
 /** Finds the replicated volumes that would not survive a failure, or would not let their pod fail over. */
 import type { Risk } from "#kube/contracts/resilience-report.ts";
-import {
-  failureDomainOf,
-  isReplicated,
-  phaseOf,
-  primaryAnnotation,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { isReplicated, phaseOf, primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
+import { failureDomainOf } from "#kube/contracts/node-identity.ts";
 import type { View } from "#control-plane/controllers/controller.ts";
 import { nodes, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
 import type { PersistentVolume, Pod } from "#control-plane/controllers/kubernetes.ts";

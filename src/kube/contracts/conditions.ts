@@ -10,6 +10,9 @@ export const networkConditions = {
 /** A Node condition that is True while the node cannot start any pod. It is absent until the first such failure. */
 export const sandboxCondition = "trivet.dev/SandboxProblem";
 
+/** The Node condition that reports whether the node can store copies of replicated volumes, or why it cannot. */
+export const replicationCondition = "ReplicatedStorageReady";
+
 /** The reason if a whole table is not applied. */
 export const rulesetRefused = "RulesetRefused";
 /** The reason if the table is applied, except for the objects that the message names. */

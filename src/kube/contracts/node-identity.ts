@@ -1,5 +1,6 @@
-/** Defines a node's API user and groups, and the labels that a node may set on itself. */
+/** Defines a node's API user and groups, its failure domain, and the labels that a node may set on itself. */
 import type { HttpUser } from "#lib/base/http.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 
 const prefix = "system:node:";
 
@@ -64,4 +65,12 @@ export function taintText({ key, value, effect }: Taint): string {
 
 export function isSystemTaint(key: string): boolean {
   return key.startsWith("node.kubernetes.io/");
+}
+
+/** On a Node, the failure domain with which it joined the cluster. */
+export const failureDomainAnnotation = "trivet.dev/failure-domain";
+
+export function failureDomainOf(node: KubeObject | undefined): string | undefined {
+  const { annotations, labels } = node?.metadata ?? {};
+  return annotations?.[failureDomainAnnotation] ?? labels?.["topology.kubernetes.io/zone"];
 }

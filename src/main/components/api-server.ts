@@ -8,6 +8,7 @@ import { tlsAgentDialer } from "#apiserver/server/agent-dialer.ts";
 import type { ApiServerOptions } from "#apiserver/server/options.ts";
 import { createApiServer } from "#apiserver/server/server.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
+import { checkLastCopies } from "#apiserver/server/subresources/last-copy.ts";
 import { createManagement } from "#cluster/membership/management.ts";
 import { createFrontProxy } from "#cluster/pki/front-proxy.ts";
 import { NodeConnections } from "#cluster/pki/node-connections.ts";
@@ -75,6 +76,7 @@ export async function startApiServer(
     signOn: await startNodeAuthentication(files, tokenIssuer(identity.settings), logger),
     resourcesAdded: addonsStarted,
     extraAdmission: [settingsWarnings],
+    checkEviction: checkLastCopies,
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },
       { prefix: "/trivet/v1/backup", handler: createBackupRoute(backup) },

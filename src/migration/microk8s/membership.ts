@@ -24,7 +24,7 @@ import { mergeSettings } from "#ops/config/sources.ts";
 import type { SettingsInput } from "#ops/config/sources.ts";
 import { removeAllButData } from "#ops/reset/shut-down.ts";
 import type { AddonTeardown } from "#ops/reset/stop-pods.ts";
-import type { LastCopyPolicy } from "#ops/setup/last-copies.ts";
+import type { DataGuard } from "#ops/setup/membership.ts";
 import { leaveCluster, removeOtherNode, requireAbleToLeave, resolveNodeName } from "#ops/setup/membership.ts";
 import { withSetupLock } from "#ops/setup/setup-lock.ts";
 import { startForUsers } from "#ops/setup/start.ts";
@@ -64,7 +64,7 @@ export async function joinFromSingleNode(
   host: Host,
   url: string,
   role: NodeRole,
-  lastCopies: LastCopyPolicy,
+  guard: DataGuard,
 ): Promise<"joined" | "already-member"> {
   const { context, dataDir } = host;
   const identity = readIdentity(dataDir);
@@ -80,7 +80,7 @@ export async function joinFromSingleNode(
   if (!(await isSingleNode(dataDir)))
     throw new Error(`node "${identity.name}" is in a cluster with other nodes: run "microk8s leave" first`);
   const request = setupRequest(context, dataDir, sameNodeSettings(dataDir, identity, role));
-  await guardCopies(dataDir, lastCopies);
+  await guard(dataDir);
   const archive = await moveClusterAside(host, "join");
   try {
     await joinNode(request, url);
@@ -93,7 +93,7 @@ export async function joinFromSingleNode(
 }
 
 /** Returns false, and changes nothing, if the node is already alone. A worker's Node remains until `remove-node`. */
-export async function leaveToSingleNode(host: Host, lastCopies: LastCopyPolicy): Promise<boolean> {
+export async function leaveToSingleNode(host: Host, guard: DataGuard): Promise<boolean> {
   const { context, dataDir } = host;
   if (await isSingleNode(dataDir)) return false;
   const identity = requireNode(dataDir);
@@ -101,8 +101,8 @@ export async function leaveToSingleNode(host: Host, lastCopies: LastCopyPolicy):
   if (identity.role !== "worker") {
     const status = await requireAbleToLeave(dataDir);
     if (status.addons.enabled.includes("registry")) await requireNotRegistryPrimary(dataDir, status.node);
-    await leaveCluster(dataDir, status, lastCopies);
-  } else await guardCopies(dataDir, lastCopies);
+    await leaveCluster(dataDir, status, guard);
+  } else await guard(dataDir);
   await moveClusterAside(host, "leave");
   await setUpNode(request);
   return true;
@@ -113,7 +113,7 @@ export async function removeDepartedNode(
   dataDir: string,
   node: string,
   force: boolean,
-  lastCopies: LastCopyPolicy,
+  guard: DataGuard,
 ): Promise<boolean> {
   const name = await resolveNodeName(dataDir, node);
   const { members } = (await readStatus(dataDir)).highAvailability;
@@ -122,7 +122,7 @@ export async function removeDepartedNode(
       `node "${name}" has not left: run "microk8s leave" there, or add --force if it is gone for good`,
     );
   try {
-    await removeOtherNode(dataDir, name, force, lastCopies);
+    await removeOtherNode(dataDir, name, force, guard);
     return true;
   } catch (error) {
     if (hasReason(error, "NotFound")) return false;
@@ -139,11 +139,6 @@ export async function isSingleNode(dataDir: string): Promise<boolean> {
     client.list({ group: "", version: "v1", plural: "nodes" }),
   );
   return items.every(({ metadata }) => metadata.name === name);
-}
-
-async function guardCopies(dataDir: string, lastCopies: LastCopyPolicy): Promise<void> {
-  const { guardOwnCopies } = await import("#storage/replication/admin/own-copies.ts");
-  await guardOwnCopies(dataDir, lastCopies);
 }
 
 /** config.yaml is not read: its datastore, virtual IP and backup location belong to the former cluster. */

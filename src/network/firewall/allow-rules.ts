@@ -6,8 +6,7 @@
  */
 import { type IpFamily, familiesIn, filterByFamily } from "#kube/kinds/ip-families.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
-import { replicationPorts } from "#kube/kinds/storage/replicated-volume.ts";
-import { exportCidrs, formatRange } from "#network/storage-ports/ports.ts";
+import { exportCidrs, formatRange, replicationPorts } from "#network/storage-ports/ports.ts";
 
 export type Hook = "input" | "forward" | "output";
 

@@ -4,7 +4,7 @@ import { waitUntil } from "#lib/async/wait.ts";
 import { equalJson } from "#lib/base/json.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { Informer } from "#kube/client/types.ts";
-import { replicationCondition } from "#kube/kinds/storage/replicated-volume.ts";
+import { replicationCondition } from "#kube/contracts/conditions.ts";
 import { listTables } from "#network/kernel/nftables.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { removeTable, RulesetApplier } from "#network/nftables/ruleset-applier.ts";

@@ -1,12 +1,13 @@
 /** The TCP ports, devices and addresses that a node uses for replicated volumes. */
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
-import { replicationPorts } from "#kube/kinds/storage/replicated-volume.ts";
 
 interface PortRange {
   first: number;
   last: number;
 }
 
+/** A node listens on one of these TCP ports for each of its copies. */
+export const replicationPorts: PortRange = { first: 19200, last: 19455 };
 /** A node forwards one of these ports to the NFS server of each shared volume that it serves. */
 export const exportPorts: PortRange = { first: 19456, last: 19711 };
 /** A node mounts each shared volume from one of these ports at its own address, which it forwards to the primary. */

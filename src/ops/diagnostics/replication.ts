@@ -1,15 +1,12 @@
 /** Reports on replicated volumes, and on what keeps them from failing over. */
-import {
-  phaseOf,
-  replicatedStorageAddonName,
-  replicationCondition,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type {
   ReplicatedVolume,
   ReplicationPhase,
   ReplicationStatus,
 } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
+import { replicationCondition } from "#kube/contracts/conditions.ts";
 import type { ClusterStatus } from "./datastore.ts";
 import { subjectOf } from "./problem.ts";
 import type { Problem } from "./problem.ts";
@@ -96,7 +93,7 @@ export function replicationNodeProblems(node: Node): Problem[] {
 
 /** The datastore decides which copy takes over, so it must outlive the failed node. */
 export function volumeFailoverProblems(status: ClusterStatus, hasVolumes: boolean): Problem[] {
-  if (!hasVolumes && !status.addons?.enabled.includes(replicatedStorageAddonName)) return [];
+  if (!hasVolumes && !status.addons?.enabled.includes("replicated-storage")) return [];
   const { members, external } = status.highAvailability;
   const voters = external?.members ?? members.filter(({ role }) => role === "voter").length;
   const problem = { severity: "warning", title: "Replicated volumes cannot always fail over" } as const;

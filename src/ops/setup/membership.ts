@@ -15,8 +15,9 @@ import { requireNode, requireServingNode, withAdminClient } from "#ops/admin-cli
 import { hostAddresses } from "#ops/service/host-addresses.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
 import { readStatus } from "#ops/status/node-status.ts";
-import { guardLastCopies } from "./last-copies.ts";
-import type { LastCopyPolicy } from "./last-copies.ts";
+
+/** Rejects if the cluster would lose data with the node. Without `node`, it checks this one, and needs no cluster. */
+export type DataGuard = (dataDir: string, node?: string) => Promise<void>;
 
 /** Allows time for a leadership transfer. */
 const leaveTimeoutMs = 30_000;
@@ -141,17 +142,13 @@ export async function requireAbleToLeave(dataDir: string): Promise<NodeStatus> {
   return status;
 }
 
-export async function leaveCluster(
-  dataDir: string,
-  status: NodeStatus,
-  lastCopies: LastCopyPolicy,
-): Promise<void> {
+export async function leaveCluster(dataDir: string, status: NodeStatus, guard: DataGuard): Promise<void> {
   // Send the request to another node, because this node loses its datastore when it is removed.
   const others = status.highAvailability.members.filter(
     (each) => each.name !== status.node && each.online && each.apiAddress !== "",
   );
   if (others.length === 0) throw new Error("cannot leave the cluster: no other control-plane node is online");
-  await guardLastCopies(dataDir, status.node, lastCopies);
+  await guard(dataDir, status.node);
   const path = `nodes/${encodeURIComponent(status.node)}?leaving=true`;
   const endpoints = others.map((each) => each.apiAddress);
   await callManagement(dataDir, "DELETE", path, undefined, leaveTimeoutMs, endpoints);
@@ -161,12 +158,12 @@ export async function removeOtherNode(
   dataDir: string,
   name: string,
   force: boolean,
-  lastCopies: LastCopyPolicy,
+  guard: DataGuard,
 ): Promise<void> {
   const identity = readIdentity(dataDir);
   if (identity?.name === name)
     throw new Error(`"${name}" is this node: run "trivet leave" instead, or remove it from another node`);
   await requireServingNode(dataDir);
-  await guardLastCopies(dataDir, name, lastCopies);
+  await guard(dataDir, name);
   await callManagement(dataDir, "DELETE", `nodes/${encodeURIComponent(name)}${force ? "?force=true" : ""}`);
 }

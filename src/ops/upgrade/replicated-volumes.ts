@@ -1,6 +1,5 @@
 /** Decides when replicated volumes hold up an upgrade, a downgrade or a rollback. */
-import { describeReplication } from "#kube/kinds/storage/last-copy.ts";
-import { phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
+import { describeReplication, phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import { compareVersions } from "#release/versions.ts";
 import type { Health } from "./health.ts";

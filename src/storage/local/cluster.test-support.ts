@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
+import { checkLastCopies } from "#apiserver/server/subresources/last-copy.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
@@ -39,7 +40,7 @@ export class StorageTestCluster {
   readonly loggedErrors: unknown[] = [];
   readonly #directory = mkdtempSync(join(tmpdir(), "trivet-storage-"));
   readonly #backend = new MemoryBackend();
-  protected readonly server = testServer({ backend: this.#backend });
+  protected readonly server = testServer({ backend: this.#backend, checkEviction: checkLastCopies });
   /** Without heartbeats, the nodes would become NotReady during the tests on a slow host. */
   readonly #heartbeats = setInterval(() => void this.#renewLeases(), 2000);
   #manager: { close(): Promise<void> } | undefined;

@@ -2,10 +2,8 @@
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
-import { nodes } from "#control-plane/controllers/kubernetes.ts";
-import type { Node } from "#control-plane/controllers/kubernetes.ts";
-import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { callNodeUntilDone } from "#storage/local/inventory.ts";
+import { listReadyNodes } from "./admin/claims.ts";
 
 const maxListedNodes = 3;
 
@@ -14,7 +12,7 @@ const maxListedNodes = 3;
  * passes, because others may join later. Resolves with the causes of the unusable nodes.
  */
 export async function requireDrbd(client: Client): Promise<string[]> {
-  const ready = (await client.list<Node>(nodes)).items.filter(isNodeReady).map(keyOf);
+  const ready = (await listReadyNodes(client)).map(keyOf);
   const results = await Promise.allSettled(
     ready.map((node) => callNodeUntilDone(client, node, "prepareReplication", {})),
   );

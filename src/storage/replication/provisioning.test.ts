@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "#lib/testing/until.test-support.ts";
-import { primaryAnnotation, replicationCondition } from "#kube/kinds/storage/replicated-volume.ts";
+import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
+import { replicationCondition } from "#kube/contracts/conditions.ts";
 import { findCondition } from "#control-plane/controllers/conditions.ts";
 import {
   clusterRoles,

@@ -26,7 +26,6 @@ import {
 } from "#lib/base/status.ts";
 import { decodeObject } from "#apiserver/codec/body.ts";
 import { admitPosted } from "./admit.ts";
-import { checkLastCopies } from "./last-copy.ts";
 import type { MethodHandlers } from "./special.ts";
 import { timestamp } from "#apiserver/registry/generated.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
@@ -171,7 +170,7 @@ export const evictionHandlers: MethodHandlers = {
     if (entry === undefined) throw notFoundError(location.groupResource, name);
     const pod = entry.decode() as PodObject;
     if (needsBudget(pod)) {
-      checkLastCopies(core.registry, pod.spec.nodeName ?? "", request.warnings);
+      core.checkEviction?.(core.registry, pod.spec.nodeName ?? "", request.warnings);
       await consumeBudget(core, request, pod, deleteOptions.dryRun);
     }
     if (!deleteOptions.dryRun) {

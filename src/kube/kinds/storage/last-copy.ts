@@ -16,10 +16,3 @@ export function hasLastCopy(
     other !== node && isReady(other) && ["Primary", "Synced"].includes(reportOf(status, other)?.state ?? "");
   return status.current.includes(node) && !status.current.some(canServe);
 }
-
-/** Returns one line without control characters, because nodes supply parts of the message. */
-export function describeReplication({ spec, status }: ReplicatedVolume): string {
-  const { phase = "Creating", progress, message } = status ?? {};
-  const state = `${phase}${progress ? ` ${progress}` : ""}${message ? `: ${message}` : ""}`;
-  return `PVC ${spec.claim} (${state})`.replaceAll(/\p{Cc}/gu, " ");
-}

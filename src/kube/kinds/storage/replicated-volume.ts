@@ -4,8 +4,6 @@
  */
 import type { KubeObject } from "../object.ts";
 
-export const replicatedStorageAddonName = "replicated-storage";
-
 export const replicatedVolumeResource = {
   group: "storage.trivet.dev",
   version: "v1",
@@ -13,12 +11,6 @@ export const replicatedVolumeResource = {
   kind: "ReplicatedVolume",
   namespaced: false,
 } as const;
-
-/** The Node condition that reports whether the node can store copies, or why it cannot. */
-export const replicationCondition = "ReplicatedStorageReady";
-
-/** A node listens on one of these TCP ports for each of its copies. */
-export const replicationPorts = { first: 19200, last: 19455 } as const;
 
 /** Returns `{ id }`. The datastore gets a new ID when it is restored or recovered, and so may have lost writes. */
 export const datastoreIdPath = "/trivet/v1/datastore-id";
@@ -121,6 +113,13 @@ export function phaseOf({ status }: ReplicatedVolume): ReplicationPhase {
   return status.current.length > 1 ? "Healthy" : "Degraded";
 }
 
+/** Returns one line without control characters, because nodes supply parts of the message. */
+export function describeReplication({ spec, status }: ReplicatedVolume): string {
+  const { phase = "Creating", progress, message } = status ?? {};
+  const state = `${phase}${progress ? ` ${progress}` : ""}${message ? `: ${message}` : ""}`;
+  return `PVC ${spec.claim} (${state})`.replaceAll(/\p{Cc}/gu, " ");
+}
+
 export function reportOf({ copies }: ReplicationStatus, node: string | undefined): CopyReport | undefined {
   return copies.find((each) => each.node === node);
 }
@@ -148,12 +147,4 @@ export function allowsManyNodes(spec: AccessSpec | undefined): boolean {
 interface AccessSpec {
   accessModes?: readonly string[];
   volumeMode?: string;
-}
-
-/** On a Node, the failure domain with which it joined the cluster. */
-export const failureDomainAnnotation = "trivet.dev/failure-domain";
-
-export function failureDomainOf(node: KubeObject | undefined): string | undefined {
-  const { annotations, labels } = node?.metadata ?? {};
-  return annotations?.[failureDomainAnnotation] ?? labels?.["topology.kubernetes.io/zone"];
 }

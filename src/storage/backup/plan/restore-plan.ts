@@ -1,7 +1,7 @@
 /** Decides which volumes of a backup are restored, into which PVCs, and on which nodes. */
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
-import { isReplicated, replicatedStorageAddonName } from "#kube/kinds/storage/replicated-volume.ts";
+import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import type {
   Node,
@@ -162,7 +162,7 @@ function planStep(
   const shouldReplicate =
     isReplicatedClass(storageClass) || (wasReplicated && request.storageClass === undefined);
   if (shouldReplicate && !view.classes.some(isReplicatedClass))
-    return `the volume was replicated: run "trivet enable ${replicatedStorageAddonName}", or use --storage-class`;
+    return `the volume was replicated: run "trivet enable replicated-storage", or use --storage-class`;
   return { saved, target, claim, volume, isReplacement, storageClass, shouldReplicate, sizeBytes };
 }
 

@@ -10,7 +10,6 @@ import {
   pods,
 } from "#control-plane/controllers/kubernetes.ts";
 import { listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
-import { findLastCopies } from "#ops/setup/last-copies.ts";
 import { takeInventory } from "#storage/local/inventory.ts";
 import { adoptOrphan, removeOrphan } from "#storage/local/orphans.ts";
 import { readVolumeProblems } from "#storage/local/problems.ts";
@@ -21,6 +20,7 @@ import { requestMove } from "./move.ts";
 import { promoteStaleCopy } from "./promote.ts";
 import { checkConversion, convertToFirstCopy } from "./replicate.ts";
 import { removeCopies } from "./end-replication.ts";
+import { findLastCopies } from "./own-copies.ts";
 
 const progress = { timeoutMs: 60_000, report() {} };
 

@@ -3,9 +3,15 @@ import { waitUntil } from "#lib/async/wait.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { ReplicatedVolume, ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
-import { persistentVolumeClaims, persistentVolumes, pods } from "#control-plane/controllers/kubernetes.ts";
-import type { PersistentVolume, Pod } from "#control-plane/controllers/kubernetes.ts";
+import {
+  nodes,
+  persistentVolumeClaims,
+  persistentVolumes,
+  pods,
+} from "#control-plane/controllers/kubernetes.ts";
+import type { Node, PersistentVolume, Pod } from "#control-plane/controllers/kubernetes.ts";
 import { claimsOfPod, isPodFinished } from "#control-plane/controllers/pod.ts";
+import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { find } from "#storage/local/orphans.ts";
 import type { Handle } from "#storage/local/plan/calls.ts";
 import { handleOf } from "#storage/local/plan/objects.ts";
@@ -55,6 +61,10 @@ export async function listPods(client: Client, { namespace, name }: ClaimName, n
   return (await client.list<Pod>(pods, { namespace })).items.filter(
     (pod) => pod.spec.nodeName === node && !isPodFinished(pod) && [...claimsOfPod(pod)].includes(name),
   );
+}
+
+export async function listReadyNodes(client: Client): Promise<Node[]> {
+  return (await client.list<Node>(nodes)).items.filter(isNodeReady);
 }
 
 /** Resolves with the two current nodes, once the volume is Healthy without a node that it is being moved from. */

@@ -8,7 +8,7 @@ import { quiet } from "#storage/local/node/fakes.test-support.ts";
 import { copyFilesOf } from "#storage/local/node/image-files.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { writeCopyFile } from "../node/copy-files.ts";
-import { findOwnLastCopies, guardOwnCopies } from "./own-copies.ts";
+import { findOwnLastCopies, guardLastCopies } from "./own-copies.ts";
 
 test("without the cluster, only a copy that is known to be stale may be deleted", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-copies-"));
@@ -20,7 +20,7 @@ test("without the cluster, only a copy that is known to be stale may be deleted"
   const volume = await store.get("a");
   const warnings: string[] = [];
   const guard = (mayDiscard: boolean) =>
-    guardOwnCopies(dataDir, { mayDiscard, warn: (text) => warnings.push(text) });
+    guardLastCopies(dataDir, undefined, { mayDiscard, warn: (text) => warnings.push(text) });
   await guard(false);
 
   for (const [current, sync, count] of [

@@ -1,28 +1,68 @@
-/** Keeps a command that works without the cluster, such as `reset`, from taking away a volume's last current copy. */
+/** Keeps `leave`, `remove-node` and `reset` from taking away a volume's last current copy. */
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
-import { describeReplication, hasLastCopy } from "#kube/kinds/storage/last-copy.ts";
+import { hasLastCopy } from "#kube/kinds/storage/last-copy.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
+import { describeReplication } from "#kube/kinds/storage/replicated-volume.ts";
+import type { Client } from "#kube/client/types.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { withClient } from "#ops/admin-client/node-access.ts";
-import { enforceLastCopyPolicy } from "#ops/setup/last-copies.ts";
-import type { LastCopyPolicy } from "#ops/setup/last-copies.ts";
+import { withAdminClient, withClient } from "#ops/admin-client/node-access.ts";
 import { listCopyIds } from "#cluster/state/volume-copies.ts";
 import { VolumeRecords } from "#storage/local/node/volume-records.ts";
+import { keyOf } from "#control-plane/controllers/controller.ts";
 import { readCopyFile } from "../node/copy-files.ts";
+import { listReadyNodes } from "./claims.ts";
 
-export async function guardOwnCopies(dataDir: string, policy: LastCopyPolicy): Promise<void> {
-  if (listCopyIds(dataDir).length === 0) return;
+interface LastCopyPolicy {
+  /** Set by --discard-last-copy. */
+  mayDiscard: boolean;
+  /** Receives what is discarded. */
+  warn: (text: string) => void;
+}
+
+/** With `node`, it runs on a control-plane node, and rejects if the volumes cannot be read. */
+export async function guardLastCopies(
+  dataDir: string,
+  node: string | undefined,
+  { mayDiscard, warn }: LastCopyPolicy,
+): Promise<void> {
+  const volumes =
+    node === undefined
+      ? await readOwnLastCopies(dataDir, warn)
+      : await withAdminClient(dataDir, (client) => findLastCopies(client, node)).catch((cause: unknown) => {
+          const failure = `failed to check the replicated volumes of node "${node}"`;
+          throw new Error(`${failure}: ${errorMessage(cause)}`, { cause });
+        });
+  if (volumes.length === 0) return;
+  const list = volumes.map((line) => `\n  ${line}`).join("");
+  if (!mayDiscard)
+    throw new Error(
+      `the node may have the last current copy of these replicated volumes: wait until they are Healthy, or add --discard-last-copy to lose all data that only this node has${list}`,
+    );
+  warn(`warning: these replicated volumes lose all data that only this node has:${list}`);
+}
+
+/** Describes each volume that depends on the node. */
+export async function findLastCopies(client: Client, node: string): Promise<string[]> {
+  const volumes = await listReplicatedVolumes(client, {});
+  if (volumes.length === 0) return [];
+  const ready = (await listReadyNodes(client)).map(keyOf);
+  const isNodeReady = (name: string): boolean => ready.includes(name);
+  return volumes.filter((each) => hasLastCopy(each, node, isNodeReady)).map(describeReplication);
+}
+
+async function readOwnLastCopies(dataDir: string, warn: LastCopyPolicy["warn"]): Promise<string[]> {
+  if (listCopyIds(dataDir).length === 0) return [];
   const identity = await Promise.try(readIdentity, dataDir).catch(() => undefined);
   const listing =
     identity &&
     withClient(dataDir, identity, (client) => listReplicatedVolumes(client, {}), { deadlineMs: 10_000 });
   const volumes = await listing?.catch((error: unknown) => {
-    policy.warn(`failed to read the replicated volumes from the cluster: ${errorMessage(error)}`);
+    warn(`failed to read the replicated volumes from the cluster: ${errorMessage(error)}`);
     return undefined;
   });
-  enforceLastCopyPolicy(await findOwnLastCopies(dataDir, identity?.name, volumes), policy);
+  return findOwnLastCopies(dataDir, identity?.name, volumes);
 }
 
 /** Describes each volume that may depend on this node. `node` and `volumes` are undefined if they are unreadable. */

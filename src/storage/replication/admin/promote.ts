@@ -4,12 +4,9 @@ import { hasReason } from "#lib/base/errors.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { replicatedVolumeResource } from "#kube/kinds/storage/replicated-volume.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
-import { nodes } from "#control-plane/controllers/kubernetes.ts";
-import type { Node } from "#control-plane/controllers/kubernetes.ts";
-import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { readDatastoreId } from "../client.ts";
 import { forcePrimary } from "../protocol/verification.ts";
-import { claimTitle, readReplicatedVolume } from "./claims.ts";
+import { claimTitle, listReadyNodes, readReplicatedVolume } from "./claims.ts";
 import type { ClaimedVolume } from "./claims.ts";
 import { planPromotion } from "./promotion-plan.ts";
 import type { Promotion } from "./promotion-plan.ts";
@@ -25,7 +22,7 @@ export async function promoteStaleCopy(
   async function check(node: string | undefined) {
     const object = await readReplicatedVolume(client, volume);
     const datastoreId = await readDatastoreId(client);
-    const readyNodes = (await client.list<Node>(nodes)).items.filter(isNodeReady).map(keyOf);
+    const readyNodes = (await listReadyNodes(client)).map(keyOf);
     const plan = planPromotion({ status: object.status, datastoreId, readyNodes, requestedNode: node });
     if ("refusal" in plan) throw new Error(`${failure}: ${plan.refusal}`);
     return { object, datastoreId, plan };

@@ -5,7 +5,7 @@
 import { retry, waitUntil } from "#lib/async/wait.ts";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
-import { primaryAnnotation, replicatedStorageAddonName } from "#kube/kinds/storage/replicated-volume.ts";
+import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import { nodes, persistentVolumes, pods, storageClasses } from "#control-plane/controllers/kubernetes.ts";
 import type { Node, Pod } from "#control-plane/controllers/kubernetes.ts";
@@ -35,7 +35,7 @@ export async function checkConversion(client: Client, volume: ClaimedVolume): Pr
   if (((await findReplicatedVolume(client, id))?.status?.epoch ?? 0) > 0) return undefined;
   try {
     if (!(await find(client, crds, { name: `${replicatedVolumes.plural}.${replicatedVolumes.group}` })))
-      throw new Error(`replication is disabled; run "trivet enable ${replicatedStorageAddonName}"`);
+      throw new Error(`replication is disabled; run "trivet enable replicated-storage"`);
     if (!isNodeReady(await find(client, nodes, { name: node })))
       throw new Error(`node "${node}" is not ready`);
     const users = await listRestartablePods(client, volume);

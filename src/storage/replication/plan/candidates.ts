@@ -8,15 +8,11 @@ import { contentHash } from "#control-plane/controllers/hash.ts";
 import { nodes, persistentVolumeClaims, storageClasses } from "#control-plane/controllers/kubernetes.ts";
 import type { Node, Pod } from "#control-plane/controllers/kubernetes.ts";
 import { claimsOfPod } from "#control-plane/controllers/pod.ts";
-import {
-  allowsManyNodes,
-  failureDomainOf,
-  replicatedStorageAddonName,
-  replicationCondition,
-  reportOf,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { allowsManyNodes, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { CopyReport } from "#kube/kinds/storage/replicated-volume.ts";
 import type { NodeCondition } from "#kube/kinds/types/core-v1.d.ts";
+import { replicationCondition } from "#kube/contracts/conditions.ts";
+import { failureDomainOf } from "#kube/contracts/node-identity.ts";
 import { isAllowedByClass } from "#storage/local/plan/objects.ts";
 import { volumeIdOf } from "./context.ts";
 import type { VolumeContext } from "./context.ts";
@@ -107,7 +103,7 @@ function domainToAvoid({ view, status }: VolumeContext): string | undefined {
 
 /** Such a node has not reported its failure domain yet. */
 function isBeingPrepared({ view }: VolumeContext, node: Node | undefined): boolean {
-  return isAddonEnabled(view, replicatedStorageAddonName) && supportOf(node) === undefined;
+  return isAddonEnabled(view, "replicated-storage") && supportOf(node) === undefined;
 }
 
 function supportOf(node: Node | undefined): NodeCondition | undefined {

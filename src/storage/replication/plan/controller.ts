@@ -17,13 +17,9 @@ import {
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Node, PersistentVolume, Pod } from "#control-plane/controllers/kubernetes.ts";
 import { claimsOfPod, isPodFinished } from "#control-plane/controllers/pod.ts";
-import {
-  datastoreIdPath,
-  isReplicated,
-  replicationCondition,
-  reportOf,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { datastoreIdPath, isReplicated, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
+import { replicationCondition } from "#kube/contracts/conditions.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import { callNode, nodeChanged } from "#storage/local/plan/nodes.ts";
 import { handleOf, isDeleted, shouldReclaim } from "#storage/local/plan/objects.ts";

@@ -4,11 +4,7 @@ import { find, keyOf, record, remove, requeueAfter } from "#control-plane/contro
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
 import type { PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
-import {
-  allowsManyNodes,
-  phaseOf,
-  replicatedStorageAddonName,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { allowsManyNodes, phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Handle, RequestOf, VolumeInfo } from "#storage/local/plan/calls.ts";
 import { callNode } from "#storage/local/plan/nodes.ts";
 import type { Outcome } from "#storage/local/plan/nodes.ts";
@@ -34,8 +30,8 @@ export const leaderHooks: LeaderHooks = {
 };
 
 function refusalOf(view: View, { spec }: PersistentVolumeClaim): string | undefined {
-  if (!isAddonEnabled(view, replicatedStorageAddonName))
-    return `the add-on is disabled: run "trivet enable ${replicatedStorageAddonName}"`;
+  if (!isAddonEnabled(view, "replicated-storage"))
+    return `the add-on is disabled: run "trivet enable replicated-storage"`;
   if (spec.volumeMode === "Block" && allowsManyNodes(spec))
     return "a replicated block volume is available on only one node at a time: use ReadWriteOnce, or volumeMode Filesystem";
   return undefined;

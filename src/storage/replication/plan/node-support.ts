@@ -14,12 +14,9 @@ import { equal } from "#control-plane/controllers/equality.ts";
 import { configMaps, nodes, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
-import {
-  failureDomainAnnotation,
-  isReplicated,
-  replicatedStorageAddonName,
-  replicationCondition,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
+import { replicationCondition } from "#kube/contracts/conditions.ts";
+import { failureDomainAnnotation } from "#kube/contracts/node-identity.ts";
 import { backoff, callNode, nodeChanged, retryWithBackoff } from "#storage/local/plan/nodes.ts";
 import { updateMetadata } from "#storage/local/plan/objects.ts";
 
@@ -32,7 +29,7 @@ export const nodeSupportController: Controller = {
     on(
       persistentVolumes,
       (volume, view) =>
-        isReplicated(volume) && !isAddonEnabled(view, replicatedStorageAddonName)
+        isReplicated(volume) && !isAddonEnabled(view, "replicated-storage")
           ? view.list(nodes).map(keyOf)
           : [],
       isAddOrDelete,
@@ -47,10 +44,7 @@ export const nodeSupportController: Controller = {
     if (node === undefined) return;
     const old = findCondition(node.status.conditions, replicationCondition);
     // The condition also makes the nodes protect the volumes' ports.
-    if (
-      !isAddonEnabled(view, replicatedStorageAddonName) &&
-      !view.list(persistentVolumes).some(isReplicated)
-    ) {
+    if (!isAddonEnabled(view, "replicated-storage") && !view.list(persistentVolumes).some(isReplicated)) {
       if (old !== undefined) yield* patchCondition(node, { type: replicationCondition, $patch: "delete" });
       return;
     }

@@ -13,11 +13,7 @@ import {
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import {
-  datastoreIdPath,
-  isReplicated,
-  replicatedStorageAddonName,
-} from "#kube/kinds/storage/replicated-volume.ts";
+import { datastoreIdPath, isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import { crds } from "#storage/local/plan/crds.ts";
 import { backoff } from "#storage/local/plan/nodes.ts";
 import { isOwn, localClassFields, ownLabels } from "#storage/local/plan/setup.ts";
@@ -32,7 +28,7 @@ const clusterRoleBindings: Resource = {
   kind: "ClusterRoleBinding",
 };
 
-const singletonKey = (): string[] => [replicatedStorageAddonName];
+const singletonKey = (): string[] => ["replicated-storage"];
 
 export const replicationSetupController: Controller = {
   name: "replicated-storage-setup",
@@ -48,7 +44,7 @@ export const replicationSetupController: Controller = {
   writes: [storageClasses, crds, clusterRoles, clusterRoleBindings],
   backoff,
   *plan(view) {
-    if (isAddonEnabled(view, replicatedStorageAddonName)) yield* ensure([...apiObjects(), storageClass()]);
+    if (isAddonEnabled(view, "replicated-storage")) yield* ensure([...apiObjects(), storageClass()]);
     else yield* tearDown(view);
   },
 };

@@ -2,7 +2,7 @@
 import { splitHostPort } from "#lib/base/host-port.ts";
 import { familyOf, nthAddressInCidr } from "#kube/kinds/ip-families.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
-import { replicationPorts, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
+import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import type { Address } from "#network/kernel/flows.ts";
@@ -14,6 +14,7 @@ import {
   formatRange,
   isInRange,
   mountPorts,
+  replicationPorts,
 } from "#network/storage-ports/ports.ts";
 
 export const routeTable = "inet trivet-shared-volumes";
