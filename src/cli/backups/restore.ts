@@ -10,7 +10,7 @@ import { withNamedBackup } from "#ops/backup/catalog.ts";
 import { backupFileName, parseFileName } from "#ops/backup/names.ts";
 import type { RestoreOptions } from "#ops/recovery/restore.ts";
 import { tryReadIdentity, restoreCluster, restoredNode, restoreKeysOnly } from "#ops/recovery/restore.ts";
-import { describeVolumeVerification } from "#ops/recovery/replicated-volumes.ts";
+import { describeVolumeVerification } from "#storage/replication/admin/after-recovery.ts";
 import { requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { findManifest } from "#storage/backup/manifest-files.ts";

@@ -5,7 +5,7 @@
 import type { RecoveryPlan, Survey } from "#cluster/recovery/recovery.ts";
 import { requireControlPlane, requireNode } from "#ops/admin-client/node-access.ts";
 import { prepareRecovery, recoverCluster } from "#ops/recovery/recover.ts";
-import { describeVolumeVerification } from "#ops/recovery/replicated-volumes.ts";
+import { describeVolumeVerification } from "#storage/replication/admin/after-recovery.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 import type { CommandContext } from "../shared/context.ts";

@@ -101,7 +101,7 @@ export interface LastCopyFlags {
 export function lastCopyGuard({ progress }: CommandContext, flags: LastCopyFlags): DataGuard {
   const policy = { mayDiscard: flags.discardLastCopy === true, warn: (text: string) => progress.line(text) };
   return async (directory, node) =>
-    (await import("#storage/replication/admin/own-copies.ts")).guardLastCopies(directory, node, policy);
+    (await import("#storage/replication/admin/last-copies.ts")).guardLastCopies(directory, node, policy);
 }
 
 export function parseVoters(text: string): number {

@@ -8,7 +8,7 @@ import { tlsAgentDialer } from "#apiserver/server/agent-dialer.ts";
 import type { ApiServerOptions } from "#apiserver/server/options.ts";
 import { createApiServer } from "#apiserver/server/server.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
-import { checkLastCopies } from "#apiserver/server/subresources/last-copy.ts";
+import { checkLastCopies } from "#storage/replication/eviction.ts";
 import { createManagement } from "#cluster/membership/management.ts";
 import { createFrontProxy } from "#cluster/pki/front-proxy.ts";
 import { NodeConnections } from "#cluster/pki/node-connections.ts";

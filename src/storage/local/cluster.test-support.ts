@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
-import { checkLastCopies } from "#apiserver/server/subresources/last-copy.ts";
+import { checkLastCopies } from "#storage/replication/eviction.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";

@@ -20,7 +20,7 @@ import { requestMove } from "./move.ts";
 import { promoteStaleCopy } from "./promote.ts";
 import { checkConversion, convertToFirstCopy } from "./replicate.ts";
 import { removeCopies } from "./end-replication.ts";
-import { findLastCopies } from "./own-copies.ts";
+import { findLastCopies } from "./last-copies.ts";
 
 const progress = { timeoutMs: 60_000, report() {} };
 

@@ -8,7 +8,7 @@ import { quiet } from "#storage/local/node/fakes.test-support.ts";
 import { copyFilesOf } from "#storage/local/node/image-files.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { writeCopyFile } from "../node/copy-files.ts";
-import { findOwnLastCopies, guardLastCopies } from "./own-copies.ts";
+import { findOwnLastCopies, guardLastCopies } from "./last-copies.ts";
 
 test("without the cluster, only a copy that is known to be stale may be deleted", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-copies-"));

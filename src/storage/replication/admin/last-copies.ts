@@ -2,7 +2,7 @@
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
-import { hasLastCopy } from "#kube/kinds/storage/last-copy.ts";
+import { hasLastCopy } from "../protocol/last-copy.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import { describeReplication } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Client } from "#kube/client/types.ts";

@@ -1,6 +1,6 @@
 /** Decides whether a replicated volume depends on one node, for everything that takes a node away. */
-import { reportOf } from "./replicated-volume.ts";
-import type { ReplicatedVolume } from "./replicated-volume.ts";
+import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
+import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 
 /** Returns whether the node may have writes that no other ready node could serve. */
 export function hasLastCopy(

@@ -1,7 +1,7 @@
 /** Holds up the drain of a node that has the last current copy of a replicated volume, as a disruption budget would. */
 import { StatusError } from "#lib/base/errors.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
-import { hasLastCopy } from "#kube/kinds/storage/last-copy.ts";
+import { hasLastCopy } from "./protocol/last-copy.ts";
 import { describeReplication, replicatedVolumeResource } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Node, PersistentVolumeClaim } from "#kube/kinds/types/core-v1.d.ts";
