@@ -16,7 +16,7 @@ import type { Runner } from "#network/kernel/tools.ts";
 import { renderRuleset } from "#network/nftables/ruleset.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
 import { compileStorageGuard } from "#network/storage-ports/compile-guard.ts";
-import { exportPorts, mountPorts } from "#network/storage-ports/ports.ts";
+import { exportPorts, mountPorts, storageGuardTable } from "#network/storage-ports/ports.ts";
 import { compileRoutes, exportRoutes, nfsPort, serverAddress } from "#storage/replication/sharing/routes.ts";
 import type { Route } from "#storage/replication/sharing/routes.ts";
 import { addLinkCommand, configureLinkCommands } from "#storage/replication/sharing/server-link.ts";
@@ -106,6 +106,16 @@ for (const cidrs of [
       await expect("dropped", client, clientIP, mountPorts.first);
     },
   );
+
+test("a flushed table does not count as protection of the ports", { skip: skipUnlessRoot }, async (t) => {
+  const node = await createNamespace(t, openPort);
+  const script = `await (await import("${import.meta.resolve("#network/storage-ports/guard.ts")}")).requireStorageGuard()`;
+  const requireGuard = () => node.run(process.execPath, ["--input-type=module", "-e", script]);
+  await nft(node.run, renderRuleset(compileStorageGuard("192.0.2.1", [], undefined)));
+  await requireGuard();
+  await nft(node.run, `flush table ${storageGuardTable}\n`);
+  await assert.rejects(requireGuard(), /not protected yet/);
+});
 
 /** Connects pod, client, primary and server in a line. The client's node address is the second one of its device. */
 async function createNetwork(

@@ -5,7 +5,7 @@ import { equalJson } from "#lib/base/json.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { Informer } from "#kube/client/types.ts";
 import { replicationCondition } from "#kube/contracts/conditions.ts";
-import { listTables } from "#network/kernel/nftables.ts";
+import { listTables, populatedTableHandle } from "#network/kernel/nftables.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { removeTable, RulesetApplier } from "#network/nftables/ruleset-applier.ts";
 import { peerAddresses } from "#network/overlay/compile-overlay.ts";
@@ -89,19 +89,20 @@ export function usesReplication(node: Node | undefined): boolean {
 
 /** Rejects unless the rules are in the kernel, or appear soon. */
 export async function requireStorageGuard(): Promise<void> {
-  if (!(await waitUntil(isGuarded, guardWait)))
+  const hasRules = (): boolean => populatedTableHandle(storageGuardTable, "prerouting") !== undefined;
+  if (!(await waitUntil(hasRules, guardWait)))
     throw new Error("the ports of replicated volumes are not protected yet; see the node's log");
 }
 
 /** Returns whether replicated volumes need this TCP port of the node. */
 export function isStoragePort(port: number): boolean {
-  return isInRange(storagePorts, port) && isGuarded();
+  return isInRange(storagePorts, port) && hasTable();
 }
 
 export async function removeStorageGuard(run: Runner): Promise<void> {
-  if (isGuarded()) await removeTable(run, storageGuardTable);
+  if (hasTable()) await removeTable(run, storageGuardTable);
 }
 
-function isGuarded(): boolean {
+function hasTable(): boolean {
   return listTables().some(({ table }) => table === storageGuardTable);
 }
