@@ -8,7 +8,7 @@ export const addonTeardown: AddonTeardown = {
   stopProxy: async (directory) => (await import("#ingress/node/processes.ts")).stopProxy(directory),
   thawVolumes: async (dataDir) => (await import("#storage/local/node/removal.ts")).thawVolumes(dataDir),
   stopSharedVolumes: async (dataDir) =>
-    (await import("#storage/replication/sharing/shut-down.ts")).shutDownSharing(dataDir),
+    (await import("#storage/replication/node/shut-down.ts")).shutDownSharing(dataDir),
   async closeVolumes(dataDir) {
     await (await import("#storage/replication/node/shut-down.ts")).shutDownCopies(dataDir);
     await (await import("#storage/local/node/removal.ts")).closeVolumes(dataDir);

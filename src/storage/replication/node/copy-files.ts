@@ -43,6 +43,10 @@ export async function writeCopyFile(volume: Volume, content: CopyFile): Promise<
   }
 }
 
+export async function updateCopyFile(volume: Volume, change: Partial<CopyFile>): Promise<void> {
+  await writeCopyFile(volume, { ...(await readCopyFile(volume)), ...change });
+}
+
 /** Creates the metadata file, or extends it to suit the image. */
 export async function allocateMetadata(volume: Volume): Promise<void> {
   const { metadata } = copyFilesOf(volume);

@@ -13,7 +13,7 @@ import type { Volume } from "#storage/local/node/volume-records.ts";
 import type { LocalCopy, SavedState } from "../protocol/steps.ts";
 import { Exporter } from "../sharing/exporter.ts";
 import type { ExporterContext } from "../sharing/exporter.ts";
-import { readCopyFile, withLoopDevices, writeCopyFile } from "./copy-files.ts";
+import { readCopyFile, updateCopyFile, withLoopDevices } from "./copy-files.ts";
 import { readDrbdStatus } from "./drbd-status.ts";
 import { DrbdDevice } from "./drbd.ts";
 import type { DrbdPrograms } from "./drbd.ts";
@@ -85,9 +85,7 @@ export class Copy {
 
   /** Serialized, because `abandon` saves during the protocol's runs. */
   save(change: Partial<SavedState>): Promise<void> {
-    return this.#saving.runExclusive(this.#volume.id, async () =>
-      writeCopyFile(this.#volume, { ...(await readCopyFile(this.#volume)), ...change }),
-    );
+    return this.#saving.runExclusive(this.#volume.id, () => updateCopyFile(this.#volume, change));
   }
 
   async attach({ reset }: { reset: boolean }): Promise<void> {

@@ -13,7 +13,6 @@ import type { VolumeStore } from "#storage/local/node/store.ts";
 import { copyTemplateSchema } from "#storage/local/plan/calls.ts";
 import { sharedPlugin } from "../sharing/plugin.ts";
 import { hasRecords, runDirectoryOf } from "../sharing/run-directory.ts";
-import { drbdDevicePath, isServing } from "./drbd-status.ts";
 import type { NodeReplication, ReplicationOptions } from "./node-replication.ts";
 
 const ownCalls: Record<string, (node: NodeReplication, request: JsonObject) => Promise<unknown>> = {
@@ -35,19 +34,16 @@ const ownCalls: Record<string, (node: NodeReplication, request: JsonObject) => P
 
 export function nodeHooks(options: ReplicationOptions): ReplicationService {
   let store: VolumeStore;
-  let loading: Promise<NodeReplication> | undefined;
   let node: NodeReplication | undefined;
-  const load = (): Promise<NodeReplication> =>
-    (loading ??= import("./node-replication.ts").then(async ({ NodeReplication }) => {
-      node = new NodeReplication(options, store);
-      await node.start();
-      return node;
-    }));
+  async function load(): Promise<NodeReplication> {
+    const { NodeReplication } = await import("./node-replication.ts");
+    return (node ??= new NodeReplication(options, store));
+  }
   const sharing = async () => (await load()).sharing();
   return {
     async start(startedStore) {
       store = startedStore;
-      if ((await store.list()).some(({ isCopy }) => isCopy)) await load();
+      if ((await store.list()).some(({ isCopy }) => isCopy)) await (await load()).loadCopies();
       if (hasRecords(runDirectoryOf(options.packageDir))) (await sharing()).activate();
     },
 
@@ -67,9 +63,9 @@ export function nodeHooks(options: ReplicationOptions): ReplicationService {
     },
 
     onMountChange: (id) => node?.refresh(id),
-    deviceOf: ({ drbdMinor }) => (isServing(drbdMinor!) ? drbdDevicePath(drbdMinor!) : undefined),
+    deviceOf: ({ id }) => node?.servingDeviceOf(id),
     growDevice: async (volume, imageBytes) => (await load()).growDevice(volume, imageBytes),
     plugin: (context) => sharedPlugin(sharing, context),
-    close: async () => (await loading)?.close(),
+    close: async () => node?.close(),
   };
 }

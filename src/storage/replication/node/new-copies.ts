@@ -14,7 +14,7 @@ import type { DrbdPrograms } from "./drbd.ts";
 
 export interface NewCopy {
   volume: Volume;
-  programs: DrbdPrograms;
+  programs: () => Promise<DrbdPrograms>;
   minor: number;
 }
 
@@ -24,7 +24,7 @@ export async function createFirstCopy(
   node: string,
   epoch: number,
 ): Promise<Volume> {
-  const drbd = new DrbdDevice(programs, minor);
+  const drbd = new DrbdDevice(await programs(), minor);
   await drbd.down();
   // The second copy is allocated in whole mebibytes.
   const imageBytes = volumeSize((await stat(imageOf(volume))).size, undefined);
@@ -96,7 +96,7 @@ export async function createSecondCopy(
   template: CopyTemplate,
 ): Promise<Volume> {
   const { sizeBytes, grownBytes, fsType, imageBytes, secret, zeroGeneration } = template;
-  const drbd = new DrbdDevice(programs, minor);
+  const drbd = new DrbdDevice(await programs(), minor);
   await drbd.down();
   await allocateMetadata(volume);
   await withLoopDevices(volume, async (data, metadata) => {

@@ -4,19 +4,19 @@
  */
 import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
 import { waitUntil } from "#lib/async/wait.ts";
-import { hasReason } from "#lib/base/errors.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { restoreDiscardsOfFreeDevices } from "#lib/host/loop-discards.ts";
 import { run } from "#lib/host/subprocess.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import { replicatedVolumeResource } from "#kube/kinds/storage/replicated-volume.ts";
-import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
+import { listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
 import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import type { VolumeLayout } from "#node/volumes/layout.ts";
-import { removeCopyFiles } from "#storage/local/node/image-files.ts";
+import { loopDeviceOf, removeCopyFiles } from "#storage/local/node/image-files.ts";
 import type { VolumeStore } from "#storage/local/node/store.ts";
 import type { Volume } from "#storage/local/node/volume-records.ts";
 import type { CopyTemplate, NewVolume, RequestOf, VolumeInfo } from "#storage/local/plan/calls.ts";
+import { hostTools } from "#storage/local/node/tools.ts";
 import { replicationPorts } from "#network/storage-ports/ports.ts";
 import { findReplicatedVolume, readDatastoreId } from "../client.ts";
 import type { NodeSharing } from "../sharing/node-sharing.ts";
@@ -24,7 +24,7 @@ import { allocateMetadata, withLoopDevices } from "./copy-files.ts";
 import { Copy } from "./copy.ts";
 import type { CopyContext } from "./copy.ts";
 import { setUpDrbd, unloadDrbdIfUnused } from "./drbd-setup.ts";
-import { deviceBytes, isServing } from "./drbd-status.ts";
+import { deviceBytes, drbdDevicePath, isServing } from "./drbd-status.ts";
 import { createFirstCopy, createSecondCopy, isUnusedCopyOf, templateOf } from "./new-copies.ts";
 import type { NewCopy } from "./new-copies.ts";
 import { CopyReconciler } from "./reconciler.ts";
@@ -66,9 +66,16 @@ export class NodeReplication {
     this.#context = { ...options, store, programs, pods: volumePods(options.layout, options.fencing) };
   }
 
-  async start(): Promise<void> {
-    for (const volume of await this.#context.store.list())
-      if (volume.drbdMinor !== undefined) this.#register(volume, volume.drbdMinor);
+  /** Starts the protocol for the copies on disk. A disk may be mounted late, so this is repeated for any unknown volume. */
+  async loadCopies(): Promise<void> {
+    const { store, logger } = this.#context;
+    const found = (await store.list()).filter(({ id, isCopy }) => isCopy && !this.hasCopy(id));
+    for (const { id } of await attachedFirst(found))
+      await this.#locks
+        .runExclusive(id, () => this.#loadCopy(id))
+        .catch((error: unknown) =>
+          logger.warn("failed to load replicated volume", { id, error: errorMessage(error) }),
+        );
   }
 
   async close(): Promise<void> {
@@ -87,6 +94,11 @@ export class NodeReplication {
     return this.#copies.has(id);
   }
 
+  servingDeviceOf(id: string): string | undefined {
+    const copy = this.#copies.get(id);
+    return copy && isServing(copy.minor) ? drbdDevicePath(copy.minor) : undefined;
+  }
+
   /** Updates the node's report, after the volume was mounted or unmounted. */
   refresh(id: string): void {
     if (this.hasCopy(id)) this.#reconciler?.enqueue(id);
@@ -98,7 +110,7 @@ export class NodeReplication {
     await this.#context.programs();
     if (this.#reconciler !== undefined) return { failureDomain };
     // A node that has rejoined without its data must report its copies as missing.
-    if (await isAssignedCopies(client, nodeName)) this.#ensureReconciler();
+    if ((await listReplicatedVolumesOn(client, nodeName)).length > 0) this.#ensureReconciler();
     else this.#stopIfIdle();
     return { failureDomain };
   }
@@ -106,7 +118,7 @@ export class NodeReplication {
   /** Creates a volume whose image is the first copy. */
   create(request: NewVolume): Promise<VolumeInfo> {
     const { store, nodeName } = this.#context;
-    return this.#locks.runExclusive(request.id, async () => {
+    return this.#withVolume(request.id, async () => {
       const info = await store.create(request, "making");
       await this.#addCopy(request.id, (copy) => createFirstCopy(copy, nodeName, 1));
       return { ...info, isCopy: true };
@@ -123,7 +135,7 @@ export class NodeReplication {
   /** Makes an existing local volume the first copy, unless it is a copy already. */
   replicate({ id, epoch }: RequestOf<"replicate">): Promise<void> {
     const { store, client, nodeName, pods } = this.#context;
-    return this.#locks.runExclusive(id, async () => {
+    return this.#withVolume(id, async () => {
       if (this.hasCopy(id)) return;
       if ((await pods.list(id)).length > 0) throw new Error("the volume is in use; restart its pods");
       // The request may have waited for the lock while the conversion was cancelled.
@@ -191,12 +203,9 @@ export class NodeReplication {
 
   /** Resolves once this node serves the volume. */
   async waitUntilServing(id: string): Promise<void> {
+    if (!this.hasCopy(id)) await this.loadCopies();
     const reconciler = this.#ensureReconciler();
-    const isReady = (): boolean => {
-      const copy = this.#copies.get(id);
-      return copy !== undefined && isServing(copy.minor);
-    };
-    if (await waitUntil(isReady, servingWait)) return;
+    if (await waitUntil(() => this.servingDeviceOf(id), servingWait)) return;
     const status = reconciler.statusOf(id);
     const reason = status
       ? (status.message ?? `it is in use on node "${status.primary}"`)
@@ -221,6 +230,21 @@ export class NodeReplication {
     throw new Error("the volume's other copy has not been expanded");
   }
 
+  async #withVolume<T>(id: string, work: () => Promise<T>): Promise<T> {
+    if (!this.hasCopy(id)) await this.loadCopies();
+    return this.#locks.runExclusive(id, work);
+  }
+
+  async #loadCopy(id: string): Promise<void> {
+    const { store } = this.#context;
+    const found = await store.get(id);
+    if (found.drbdMinor === undefined || this.hasCopy(id)) return;
+    if (!this.#minors.has(found.drbdMinor)) return this.#register(found, found.drbdMinor);
+    // Another copy took the number while this one's disk was missing.
+    await store.close(id);
+    await this.#addCopy(id, async ({ volume, minor }) => ({ ...volume, drbdMinor: minor }));
+  }
+
   async #addCopy(id: string, create: (copy: NewCopy) => Promise<Volume>): Promise<void> {
     const { store } = this.#context;
     if (this.hasCopy(id)) return;
@@ -230,7 +254,7 @@ export class NodeReplication {
     try {
       const updated = await store.update(id, async (volume) => {
         if (minor >= maxCopies) throw new Error(`the node already has the maximum of ${maxCopies} copies`);
-        return create({ volume, minor, programs: await this.#context.programs() });
+        return create({ volume, minor, programs: () => this.#context.programs() });
       });
       this.#register(updated, minor);
     } catch (error) {
@@ -246,7 +270,7 @@ export class NodeReplication {
   }
 
   #dropCopy(id: string, drop: (copy: Copy) => Promise<void>): Promise<void> {
-    return this.#locks.runExclusive(id, async () => {
+    return this.#withVolume(id, async () => {
       const copy = this.#copies.get(id);
       if (copy === undefined) return;
       await drop(copy);
@@ -278,13 +302,9 @@ export class NodeReplication {
   }
 }
 
-async function isAssignedCopies(client: ApiClient, nodeName: string): Promise<boolean> {
-  try {
-    const { items } = await client.list<ReplicatedVolume>(replicatedVolumeResource);
-    return items.some(({ status }) => status?.nodes.includes(nodeName));
-  } catch (error) {
-    // The CRD and the permissions are created only once the add-on is enabled.
-    if (hasReason(error, "NotFound", "Forbidden")) return false;
-    throw error;
-  }
+/** Of two copies with the same minor number, the one behind the running device must keep it. */
+async function attachedFirst(copies: Volume[]): Promise<Volume[]> {
+  if (new Set(copies.map(({ drbdMinor }) => drbdMinor)).size === copies.length) return copies;
+  const devices = await Promise.all(copies.map((each) => loopDeviceOf(hostTools, each)));
+  return [...copies.filter((_, at) => devices[at]), ...copies.filter((_, at) => !devices[at])];
 }
