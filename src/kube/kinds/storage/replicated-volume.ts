@@ -114,10 +114,10 @@ export function phaseOf({ status }: ReplicatedVolume): ReplicationPhase {
 }
 
 /** Returns one line without control characters, because nodes supply parts of the message. */
-export function describeReplication({ spec, status }: ReplicatedVolume): string {
-  const { phase = "Creating", progress, message } = status ?? {};
-  const state = `${phase}${progress ? ` ${progress}` : ""}${message ? `: ${message}` : ""}`;
-  return `PVC ${spec.claim} (${state})`.replaceAll(/\p{Cc}/gu, " ");
+export function describeReplication(volume: ReplicatedVolume): string {
+  const { progress, message } = volume.status ?? {};
+  const state = `${phaseOf(volume)}${progress ? ` ${progress}` : ""}${message ? `: ${message}` : ""}`;
+  return `PVC ${volume.spec.claim} (${state})`.replaceAll(/\p{Cc}/gu, " ");
 }
 
 export function reportOf({ copies }: ReplicationStatus, node: string | undefined): CopyReport | undefined {
@@ -144,7 +144,7 @@ export function allowsManyNodes(spec: AccessSpec | undefined): boolean {
   return spec?.accessModes?.some((mode) => mode === "ReadWriteMany" || mode === "ReadOnlyMany") === true;
 }
 
-interface AccessSpec {
+export interface AccessSpec {
   accessModes?: readonly string[];
   volumeMode?: string;
 }

@@ -2,17 +2,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
-import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
+import { describeReplication, isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import {
   nodes,
   persistentVolumeClaims,
   persistentVolumes,
   pods,
+  storageClasses,
 } from "#control-plane/controllers/kubernetes.ts";
 import { listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
+import { replicatedVolume } from "#kube/kinds/storage/replicated-volume.test-support.ts";
 import { takeInventory } from "#storage/local/inventory.ts";
 import { adoptOrphan, removeOrphan } from "#storage/local/orphans.ts";
 import { readVolumeProblems } from "#storage/local/problems.ts";
+import { usesReplication } from "#network/storage-ports/guard.ts";
 import { ReplicationTestCluster } from "../cluster.test-support.ts";
 import { replicatedVolumes } from "../plan/resources.ts";
 import { readClaimedVolume, waitUntilHealthy } from "./claims.ts";
@@ -207,4 +210,54 @@ test("the node with the last current copy can be neither drained nor removed", a
   await outdateSecondary();
   await cluster.delete(nodes, "n2");
   await evict();
+});
+
+test("replicate and move refuse a node that the leader would not choose", async (t) => {
+  const cluster = await ReplicationTestCluster.of(t, 3, (each) => {
+    each.node("n1").failureDomain = each.node("n2").failureDomain = "a";
+    each.node("n3").failureDomain = "b";
+  });
+  const client = cluster.clientWithNodes;
+  await cluster.provision("mirrored");
+  await cluster.provision("plain", "n1", "local");
+  await cluster.delete(pods, "plain");
+  await cluster.patch(nodes, "n3", { spec: { unschedulable: true } });
+  const read = (name: string) => readClaimedVolume(client, { namespace: "default", name });
+  const reason = /"n2" is in the same failure domain/;
+  await assert.rejects(checkConversion(client, await read("plain")), reason);
+  await assert.rejects(requestMove(client, await read("mirrored"), "n3"), reason);
+});
+
+test("replicate refuses a block volume for many nodes, as provisioning does", async (t) => {
+  const { cluster, client, volume } = await setUp(t, "local");
+  await cluster.delete(pods, "data");
+  Object.assign(volume.persistentVolume.spec, { volumeMode: "Block", accessModes: ["ReadWriteMany"] });
+  await assert.rejects(checkConversion(client, volume), /only one node at a time/);
+});
+
+test("move refuses a volume that would follow another one back", async (t) => {
+  const { cluster, client, volume } = await setUp(t);
+  const id = await cluster.provision("logs");
+  const volumes = ["data", "logs"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+  await cluster.createPod("both", { volumes });
+  await cluster.addNode("n3");
+  const logs = await readClaimedVolume(client, { namespace: "default", name: "logs" });
+  await assert.rejects(requestMove(client, logs, "n2"), /follows PVC default\/data/);
+  await requestMove(client, volume, "n2");
+  await cluster.waitForState(id, /^Healthy n1,n3/);
+});
+
+test("the ports of an orphan's copies stay protected after the add-on is disabled", async (t) => {
+  const { cluster, client, id, orphan } = await setUp(t);
+  await orphan();
+  await cluster.setReplication(false);
+  await cluster.waitUntilDeleted(storageClasses, "replicated");
+  await cluster.waitUntilQuiet(id);
+  assert.ok(usesReplication(await cluster.find(nodes, "n1")));
+  await removeOrphan(client, id, removeCopies);
+  await cluster.waitFor(nodes, "n1", (node) => !usesReplication(node));
+});
+
+test("a volume that has just lost a copy is not described as Healthy", () => {
+  assert.equal(describeReplication(replicatedVolume("db", { current: ["n1"] })), "PVC default/db (Degraded)");
 });

@@ -1,6 +1,6 @@
-/** Finds the volume and the pods of the PVC that a `trivet volumes` command names, and follows the volume's progress. */
+/** Finds the volume, pods and nodes for the PVC that a `trivet volumes` command names, and follows the volume's progress. */
 import { waitUntil } from "#lib/async/wait.ts";
-import { hasReason } from "#lib/base/errors.ts";
+import { errorMessage, hasReason } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { ReplicatedVolume, ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import {
@@ -8,14 +8,20 @@ import {
   persistentVolumeClaims,
   persistentVolumes,
   pods,
+  storageClasses,
 } from "#control-plane/controllers/kubernetes.ts";
 import type { Node, PersistentVolume, Pod } from "#control-plane/controllers/kubernetes.ts";
 import { claimsOfPod, isPodFinished } from "#control-plane/controllers/pod.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
+import { keyOf } from "#control-plane/controllers/controller.ts";
 import { find } from "#storage/local/orphans.ts";
 import type { Handle } from "#storage/local/plan/calls.ts";
 import { handleOf } from "#storage/local/plan/objects.ts";
+import { callNodeUntilDone } from "#storage/local/inventory.ts";
+import { formatVolumeSize } from "#storage/local/plan/placement.ts";
 import { findReplicatedVolume } from "../client.ts";
+import { describeNoNode, nodeCheckFor } from "../plan/candidates.ts";
+import { copyPlacementOf } from "../plan/secondary.ts";
 
 export interface ClaimName {
   namespace: string;
@@ -36,14 +42,20 @@ export interface ProgressOptions {
 export const pollIntervalMs = 500;
 
 export async function readClaimedVolume(client: Client, claim: ClaimName): Promise<ClaimedVolume> {
-  const found = await find(client, persistentVolumeClaims, claim);
-  if (found === undefined) throw new Error(`${claimTitle(claim)} does not exist`);
-  const name = found.status.phase === "Bound" ? found.spec.volumeName : undefined;
-  const persistentVolume = name ? await find(client, persistentVolumes, { name }) : undefined;
-  if (persistentVolume === undefined) throw new Error(`${claimTitle(claim)} is not bound to a volume`);
+  const persistentVolume = await findBoundVolume(client, claim);
+  if (persistentVolume === undefined) {
+    const exists = await find(client, persistentVolumeClaims, claim);
+    throw new Error(`${claimTitle(claim)} ${exists ? "is not bound to a volume" : "does not exist"}`);
+  }
   const handle = handleOf(persistentVolume);
   if (handle === undefined) throw new Error(`${claimTitle(claim)} does not use one of Trivet's own volumes`);
   return { ...handle, claim, persistentVolume };
+}
+
+export async function findBoundVolume(client: Client, claim: ClaimName) {
+  const found = await find(client, persistentVolumeClaims, claim);
+  const name = found?.status.phase === "Bound" ? found.spec.volumeName : undefined;
+  return name ? find(client, persistentVolumes, { name }) : undefined;
 }
 
 export async function readReplicatedVolume(
@@ -56,15 +68,45 @@ export async function readReplicatedVolume(
   return { ...volume, status: volume.status };
 }
 
-/** Returns the pods that use the PVC on the node, including those that are starting or terminating. */
-export async function listPods(client: Client, { namespace, name }: ClaimName, node: string): Promise<Pod[]> {
+/** Returns the pods that use the PVC on the node or on any node, including those that are starting or terminating. */
+export async function listPods(
+  client: Client,
+  { namespace, name }: ClaimName,
+  node?: string,
+): Promise<Pod[]> {
   return (await client.list<Pod>(pods, { namespace })).items.filter(
-    (pod) => pod.spec.nodeName === node && !isPodFinished(pod) && [...claimsOfPod(pod)].includes(name),
+    (pod) =>
+      (!node || pod.spec.nodeName === node) && !isPodFinished(pod) && [...claimsOfPod(pod)].includes(name),
   );
 }
 
 export async function listReadyNodes(client: Client): Promise<Node[]> {
   return (await client.list<Node>(nodes)).items.filter(isNodeReady);
+}
+
+/** Rejects unless the leader would find a node for a copy besides `holders`, of which the first keeps its own. */
+export async function requireNewNode(
+  client: Client,
+  volume: ClaimedVolume,
+  holders: string[],
+  sizeBytes: number,
+): Promise<void> {
+  const name = volume.persistentVolume.spec.storageClassName;
+  const storageClass = name ? await find(client, storageClasses, { name }) : undefined;
+  const placement = { ...copyPlacementOf(storageClass), replicas: 2 } as const;
+  async function checkSpace(node: string): Promise<string | undefined> {
+    const bytes = await callNodeUntilDone(client, node, "room", { placement });
+    return bytes < sizeBytes ? `node "${node}" has only ${formatVolumeSize(bytes)} available` : undefined;
+  }
+  const { items } = await client.list<Node>(nodes);
+  const check = nodeCheckFor(items, holders[0]!, storageClass);
+  const reasons: string[] = [];
+  for (const node of items.filter((each) => !holders.includes(keyOf(each)))) {
+    const reason = check(node) ?? (await checkSpace(keyOf(node)).catch(errorMessage));
+    if (reason === undefined) return;
+    reasons.push(reason);
+  }
+  throw new Error(describeNoNode(reasons));
 }
 
 /** Resolves with the two current nodes, once the volume is Healthy without a node that it is being moved from. */

@@ -1,9 +1,11 @@
 /** Implements `trivet volumes move`, which asks the leader to rebuild one copy of a volume on another node. */
 import type { Client } from "#kube/client/types.ts";
-import { isShared, replicatedVolumeResource } from "#kube/kinds/storage/replicated-volume.ts";
+import { isReplicated, isShared, replicatedVolumeResource } from "#kube/kinds/storage/replicated-volume.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
-import { nodes } from "#control-plane/controllers/kubernetes.ts";
-import { claimTitle, listPods, readReplicatedVolume } from "./claims.ts";
+import { handleOf } from "#storage/local/plan/objects.ts";
+import { findReplicatedVolume } from "../client.ts";
+import { claimNamesOf } from "../plan/candidates.ts";
+import { claimTitle, findBoundVolume, listPods, readReplicatedVolume, requireNewNode } from "./claims.ts";
 import type { ClaimedVolume } from "./claims.ts";
 
 export async function requestMove(client: Client, volume: ClaimedVolume, from: string): Promise<void> {
@@ -17,7 +19,23 @@ export async function requestMove(client: Client, volume: ClaimedVolume, from: s
     throw new Error(
       `${claimTitle(claim)} is in use on node "${from}" by ${users.map(keyOf).join(", ")}: move or stop these pods first, for example with "kubectl drain ${from}"`,
     );
-  if ((await client.list(nodes)).items.every((node) => holders.includes(keyOf(node))))
-    throw new Error(`the cluster has no other node for the copy of ${claimTitle(claim)}: add a node first`);
+  const followed = await findFollowedVolume(client, volume);
+  if (followed?.status?.current.includes(from))
+    throw new Error(
+      `${claimTitle(claim)} follows PVC ${followed.spec.claim}, because a pod uses both: move that one instead`,
+    );
+  // Free space is left to the leader, because an obsolete copy of this volume may take it up.
+  await requireNewNode(client, volume, [...holders.filter((node) => node !== from), from], 0);
   await client.patch(replicatedVolumeResource, undefined, id, "merge", { spec: { moveFrom: from } });
+}
+
+/** Returns the volume to whose nodes the leader would move the copy back (see `nodesOfSibling`). */
+async function findFollowedVolume(client: Client, { claim, persistentVolume }: ClaimedVolume) {
+  if (isShared(persistentVolume)) return undefined;
+  for (const name of claimNamesOf(await listPods(client, claim)).filter((each) => each < claim.name)) {
+    const other = await findBoundVolume(client, { ...claim, name });
+    const id = isReplicated(other) && !isShared(other) ? handleOf(other)?.id : undefined;
+    if (id !== undefined) return findReplicatedVolume(client, id);
+  }
+  return undefined;
 }

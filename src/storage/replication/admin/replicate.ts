@@ -3,28 +3,25 @@
  * PersistentVolume keeps new pods waiting and starts the controller, so an interrupted command can be repeated.
  */
 import { retry, waitUntil } from "#lib/async/wait.ts";
-import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
-import { nodes, persistentVolumes, pods, storageClasses } from "#control-plane/controllers/kubernetes.ts";
-import type { Node, Pod } from "#control-plane/controllers/kubernetes.ts";
+import { nodes, persistentVolumes, pods } from "#control-plane/controllers/kubernetes.ts";
+import type { Pod } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { ignoreReasons } from "#ops/undo/object-client.ts";
 import { callNodeUntilDone } from "#storage/local/inventory.ts";
 import { find } from "#storage/local/orphans.ts";
 import { crds } from "#storage/local/plan/crds.ts";
-import { isAllowedByClass, isDeleted } from "#storage/local/plan/objects.ts";
-import { formatVolumeSize } from "#storage/local/plan/placement.ts";
+import { isDeleted } from "#storage/local/plan/objects.ts";
 import { findReplicatedVolume } from "../client.ts";
-import { replicatedVolumes } from "../plan/resources.ts";
-import { copyPlacementOf } from "../plan/secondary.ts";
-import { claimTitle, listPods, pollIntervalMs, readReplicatedVolume } from "./claims.ts";
+import { accessRefusalOf, replicatedVolumes } from "../plan/resources.ts";
+import { claimTitle, listPods, pollIntervalMs, readReplicatedVolume, requireNewNode } from "./claims.ts";
 import type { ClaimedVolume, ProgressOptions } from "./claims.ts";
 
 /** The node may still be unmounting the volume after its pods have gone. */
 const releaseTimeoutMs = 20_000;
-const maxListedReasons = 3;
 
 /**
  * Rejects if the volume cannot be replicated. Resolves with the names of the pods that must restart, or with undefined
@@ -38,8 +35,11 @@ export async function checkConversion(client: Client, volume: ClaimedVolume): Pr
       throw new Error(`replication is disabled; run "trivet enable replicated-storage"`);
     if (!isNodeReady(await find(client, nodes, { name: node })))
       throw new Error(`node "${node}" is not ready`);
+    const refusal = accessRefusalOf(volume.persistentVolume.spec);
+    if (refusal !== undefined) throw new Error(refusal);
     const users = await listRestartablePods(client, volume);
-    await requireSecondNode(client, volume, await callNodeUntilDone(client, node, "checkReplicable", { id }));
+    const sizeBytes = await callNodeUntilDone(client, node, "checkReplicable", { id });
+    await requireNewNode(client, volume, [node], sizeBytes);
     return users.map(keyOf);
   } catch (cause) {
     throw new Error(`failed to replicate ${claimTitle(claim)}: ${errorMessage(cause)}`, { cause });
@@ -100,29 +100,6 @@ async function revert(
   // The kubelet keeps the PersistentVolume that it read for a waiting pod.
   const waiting = (await listPods(client, claim, node)).filter(({ status }) => status.phase === "Pending");
   await deletePods(client, waiting.filter(hasController), report);
-}
-
-async function requireSecondNode(client: Client, volume: ClaimedVolume, sizeBytes: number): Promise<void> {
-  const name = volume.persistentVolume.spec.storageClassName;
-  const storageClass = name ? await find(client, storageClasses, { name }) : undefined;
-  const placement = { ...copyPlacementOf(storageClass), replicas: 2 } as const;
-  const candidates = (await client.list<Node>(nodes)).items
-    .filter((node) => keyOf(node) !== volume.node && isNodeReady(node) && !node.spec.unschedulable)
-    .filter((node) => storageClass === undefined || isAllowedByClass(node, storageClass));
-  const reasons: string[] = [];
-  for (const node of candidates.map(keyOf)) {
-    try {
-      const availableBytes = await callNodeUntilDone(client, node, "room", { placement });
-      if (availableBytes >= sizeBytes) return;
-      reasons.push(`node "${node}" has only ${formatVolumeSize(availableBytes)} available`);
-    } catch (error) {
-      if (!(error instanceof StatusError)) throw error;
-      reasons.push(error.message);
-    }
-  }
-  const reason =
-    reasons.slice(0, maxListedReasons).join("; ") || "none is ready, schedulable and allowed by the class";
-  throw new Error(`no other node can store a copy: ${reason}`);
 }
 
 async function listRestartablePods(client: Client, { claim, node }: ClaimedVolume): Promise<Pod[]> {

@@ -6,8 +6,9 @@ import type { Plan } from "#control-plane/controllers/controller.ts";
 import { couldRunOn } from "#control-plane/controllers/fencing/movable.ts";
 import { contentHash } from "#control-plane/controllers/hash.ts";
 import { nodes, persistentVolumeClaims, storageClasses } from "#control-plane/controllers/kubernetes.ts";
-import type { Node, Pod } from "#control-plane/controllers/kubernetes.ts";
+import type { Node, Pod, StorageClass } from "#control-plane/controllers/kubernetes.ts";
 import { claimsOfPod } from "#control-plane/controllers/pod.ts";
+import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { allowsManyNodes, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { CopyReport } from "#kube/kinds/storage/replicated-volume.ts";
 import type { NodeCondition } from "#kube/kinds/types/core-v1.d.ts";
@@ -19,6 +20,7 @@ import type { VolumeContext } from "./context.ts";
 import { replicatedVolumes } from "./resources.ts";
 
 const maxCopyFailures = 3;
+const maxListedReasons = 3;
 
 /** Returns the suitable nodes, best first, and the reason why each other node is unsuitable. */
 export function candidateNodes(
@@ -31,7 +33,14 @@ export function candidateNodes(
   const needsNewCopy = reportOf(status, status.secondary)?.state === "Missing";
   const excluded = [status.primary, volume.spec.moveFrom, needsNewCopy ? undefined : status.secondary];
   const others = view.list(nodes).filter((node) => !excluded.includes(keyOf(node)));
-  const takenDomain = domainToAvoid(context);
+  const storageClass = view.get(storageClasses, undefined, volume.spec.storageClassName);
+  const check = nodeCheckFor(view.list(nodes), status.primary, storageClass);
+  function rejectionOf(node: Node): string | undefined {
+    const [subject, reason] = [`node "${keyOf(node)}"`, check(node)];
+    if (reason !== undefined) return reason;
+    if (isBeingPrepared(context, node)) return `${subject} is still being prepared`;
+    return keepsFailing(reportOf(status, keyOf(node))) ? `the copy on ${subject} keeps failing` : undefined;
+  }
   const pods = context.pods();
   // The volumes of one pod are provisioned concurrently. A common hash gives them the same order, and spreads the rest.
   const group = [context.claim?.metadata.namespace, claimNamesOf(pods)[0] ?? context.id];
@@ -42,10 +51,10 @@ export function candidateNodes(
       status.nodes.includes(keyOf(node)),
       contentHash([keyOf(node), group], undefined),
     ].join();
-  const suitable = others.filter((node) => rejectionOf(context, node, takenDomain) === undefined);
+  const suitable = others.filter((node) => rejectionOf(node) === undefined);
   return {
     suitable: suitable.sort((a, b) => (rank(a) > rank(b) ? -1 : 1)).map(keyOf),
-    reasons: others.flatMap((node) => rejectionOf(context, node, takenDomain) ?? []),
+    reasons: others.flatMap((node) => rejectionOf(node) ?? []),
   };
 }
 
@@ -70,34 +79,34 @@ export function keepsFailing(report: CopyReport | undefined): boolean {
   return (report?.failures ?? 0) >= maxCopyFailures;
 }
 
-function rejectionOf(
-  context: VolumeContext,
-  node: Node,
-  takenDomain: string | undefined,
-): string | undefined {
-  const { view, volume } = context;
-  const subject = `node "${keyOf(node)}"`;
-  const support = supportOf(node);
-  const storageClass = view.get(storageClasses, undefined, volume.spec.storageClassName);
-  if (!context.isReady(keyOf(node))) return `${subject} is not ready`;
-  if (support?.status === "False") return support.message;
-  if (isBeingPrepared(context, node)) return `${subject} is still being prepared`;
-  if (keepsFailing(reportOf(context.status, keyOf(node)))) return `the copy on ${subject} keeps failing`;
-  if (node.spec.unschedulable) return `${subject} is cordoned`;
-  if (storageClass && !isAllowedByClass(node, storageClass))
-    return `${subject} is outside the class's allowedTopologies`;
-  if (takenDomain !== undefined && failureDomainOf(node) === takenDomain)
-    return `${subject} is in the same failure domain`;
-  return undefined;
+export function describeNoNode(reasons: readonly string[]): string {
+  return `no other node can store a copy: ${reasons.slice(0, maxListedReasons).join("; ") || "add a node"}`;
+}
+
+/** The check returns the reason why a node cannot store the second copy of a volume on `primary`. */
+export function nodeCheckFor(all: readonly Node[], primary: string, storageClass: StorageClass | undefined) {
+  const takenDomain = domainToAvoid(all, primary);
+  return (node: Node): string | undefined => {
+    const subject = `node "${keyOf(node)}"`;
+    const support = supportOf(node);
+    if (!isNodeReady(node)) return `${subject} is not ready`;
+    if (support?.status === "False") return support.message;
+    if (node.spec.unschedulable) return `${subject} is cordoned`;
+    if (storageClass && !isAllowedByClass(node, storageClass))
+      return `${subject} is outside the class's allowedTopologies`;
+    if (takenDomain !== undefined && failureDomainOf(node) === takenDomain)
+      return `${subject} is in the same failure domain`;
+    return undefined;
+  };
 }
 
 /** If the whole cluster is in one failure domain, each node counts as its own. */
-function domainToAvoid({ view, status }: VolumeContext): string | undefined {
-  const domain = failureDomainOf(view.get(nodes, undefined, status.primary));
+function domainToAvoid(all: readonly Node[], primary: string): string | undefined {
+  const domain = failureDomainOf(all.find((node) => keyOf(node) === primary));
   // A node without DRBD does not report its domain.
-  const known = view
-    .list(nodes)
-    .filter((node) => failureDomainOf(node) !== undefined || supportOf(node)?.status !== "False");
+  const known = all.filter(
+    (node) => failureDomainOf(node) !== undefined || supportOf(node)?.status !== "False",
+  );
   return known.every((node) => failureDomainOf(node) === domain) ? undefined : domain;
 }
 
@@ -110,6 +119,6 @@ function supportOf(node: Node | undefined): NodeCondition | undefined {
   return findCondition(node?.status.conditions, replicationCondition);
 }
 
-function claimNamesOf(pods: readonly Pod[]): string[] {
+export function claimNamesOf(pods: readonly Pod[]): string[] {
   return [...new Set(pods.flatMap((pod) => [...claimsOfPod(pod)]))].sort();
 }

@@ -4,7 +4,7 @@ import { find, keyOf, record, remove, requeueAfter } from "#control-plane/contro
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
 import type { PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
-import { allowsManyNodes, phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
+import { phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Handle, RequestOf, VolumeInfo } from "#storage/local/plan/calls.ts";
 import { callNode } from "#storage/local/plan/nodes.ts";
 import type { Outcome } from "#storage/local/plan/nodes.ts";
@@ -12,7 +12,7 @@ import { isDeleted } from "#storage/local/plan/objects.ts";
 import type { LeaderHooks } from "#storage/local/replication-hooks.ts";
 import { replicatedVolumeController } from "./controller.ts";
 import { nodeSupportController } from "./node-support.ts";
-import { replicatedVolumes, startReplication } from "./resources.ts";
+import { accessRefusalOf, replicatedVolumes, startReplication } from "./resources.ts";
 import { replicationSetupController } from "./setup.ts";
 
 /** The controllers' cache has only the metadata of custom resources, so other controllers poll for their status. */
@@ -32,9 +32,7 @@ export const leaderHooks: LeaderHooks = {
 function refusalOf(view: View, { spec }: PersistentVolumeClaim): string | undefined {
   if (!isAddonEnabled(view, "replicated-storage"))
     return `the add-on is disabled: run "trivet enable replicated-storage"`;
-  if (spec.volumeMode === "Block" && allowsManyNodes(spec))
-    return "a replicated block volume is available on only one node at a time: use ReadWriteOnce, or volumeMode Filesystem";
-  return undefined;
+  return accessRefusalOf(spec);
 }
 
 function* ensureTwoCopies(claim: PersistentVolumeClaim, { node, id }: Handle, nowMs: number): Plan<boolean> {

@@ -11,7 +11,7 @@ import {
 } from "#control-plane/controllers/controller.ts";
 import type { Controller, Plan } from "#control-plane/controllers/controller.ts";
 import { equal } from "#control-plane/controllers/equality.ts";
-import { configMaps, nodes, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
+import { clusterRoles, configMaps, nodes, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
@@ -19,6 +19,7 @@ import { replicationCondition } from "#kube/contracts/conditions.ts";
 import { failureDomainAnnotation } from "#kube/contracts/node-identity.ts";
 import { backoff, callNode, nodeChanged, retryWithBackoff } from "#storage/local/plan/nodes.ts";
 import { updateMetadata } from "#storage/local/plan/objects.ts";
+import { roleName } from "./setup.ts";
 
 const recheckMs = 60_000;
 
@@ -27,15 +28,13 @@ export const nodeSupportController: Controller = {
   triggers: [
     on(configMaps, (_changed, view) => view.list(nodes).map(keyOf), isAddonsConfigChange),
     on(
-      persistentVolumes,
-      (volume, view) =>
-        isReplicated(volume) && !isAddonEnabled(view, "replicated-storage")
-          ? view.list(nodes).map(keyOf)
-          : [],
+      clusterRoles,
+      (role, view) => (keyOf(role) === roleName ? view.list(nodes).map(keyOf) : []),
       isAddOrDelete,
     ),
     on(nodes, self, nodeChanged),
   ],
+  reads: [persistentVolumes],
   writes: [nodes],
   concurrency: 4,
   backoff,
@@ -44,7 +43,9 @@ export const nodeSupportController: Controller = {
     if (node === undefined) return;
     const old = findCondition(node.status.conditions, replicationCondition);
     // The condition also makes the nodes protect the volumes' ports.
-    if (!isAddonEnabled(view, "replicated-storage") && !view.list(persistentVolumes).some(isReplicated)) {
+    const hasVolumes =
+      view.get(clusterRoles, undefined, roleName) || view.list(persistentVolumes).some(isReplicated);
+    if (!isAddonEnabled(view, "replicated-storage") && !hasVolumes) {
       if (old !== undefined) yield* patchCondition(node, { type: replicationCondition, $patch: "delete" });
       return;
     }

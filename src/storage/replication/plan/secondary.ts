@@ -10,7 +10,7 @@ import type { CopyTemplate, Placement } from "#storage/local/plan/calls.ts";
 import { callNode } from "#storage/local/plan/nodes.ts";
 import type { Outcome } from "#storage/local/plan/nodes.ts";
 import { parsePlacement } from "#storage/local/plan/placement.ts";
-import { candidateNodes, keepsFailing, nodesOfSibling } from "./candidates.ts";
+import { candidateNodes, describeNoNode, keepsFailing, nodesOfSibling } from "./candidates.ts";
 import type { VolumeContext } from "./context.ts";
 import { replicatedVolumes } from "./resources.ts";
 
@@ -20,7 +20,6 @@ export const rebuildAfterMs = 600_000;
 export const reregistrationMs = 15_000;
 /** Free space does not trigger the controller. */
 const retryMs = 15_000;
-const maxListedReasons = 3;
 
 interface SecondaryResult {
   isReplacing: boolean;
@@ -92,8 +91,7 @@ function* createSecondary(
     if (!("message" in outcome)) return { isReplacing: true };
     failures.push(outcome.message);
   }
-  const reasons = [...failures, ...rejections].slice(0, maxListedReasons).join("; ");
-  return { isReplacing: true, problem: `no other node can store a copy: ${reasons || "add a node"}` };
+  return { isReplacing: true, problem: describeNoNode([...failures, ...rejections]) };
 }
 
 function* createCopy(context: VolumeContext, node: string, template: CopyTemplate): Plan<Outcome<null>> {

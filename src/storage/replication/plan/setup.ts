@@ -21,7 +21,8 @@ import { replicatedVolumeCrd } from "./crd.ts";
 import { replicatedVolumes } from "./resources.ts";
 
 const className = "replicated";
-const roleName = "trivet:replicated-storage";
+/** The role is created first and deleted last, so it exists while any ReplicatedVolume does. */
+export const roleName = "trivet:replicated-storage";
 const clusterRoleBindings: Resource = {
   ...clusterRoles,
   plural: "clusterrolebindings",
@@ -59,7 +60,6 @@ function* tearDown(view: View): Plan {
   const found = view.get(storageClasses, undefined, className);
   if (found !== undefined && isOwn(found)) yield* remove(storageClasses, found);
   if (view.list(persistentVolumes).some(isReplicated)) return yield* ensure(apiObjects());
-  // The role is created first and deleted last.
   if (view.get(clusterRoles, undefined, roleName) === undefined) return;
   for (const [resource, { metadata }] of apiObjects().reverse()) {
     const live = yield* find(resource, undefined, metadata.name ?? "");
