@@ -114,9 +114,16 @@ for (const { families, nodes, workers, skip } of clusters)
     });
 
     test("a worker applies the DNS ConfigMap, including hosts and autopath", async () => {
-      const data = { hosts: "2001:db8::7 printer.example\nnonsense", autopath: "true" };
       const metadata = { name: "kube-dns", namespace: "kube-system" };
-      await lab.kubectl.apply({ apiVersion: "v1", kind: "ConfigMap", metadata, data });
+      const apply = (hosts: string) =>
+        lab.kubectl.apply({
+          apiVersion: "v1",
+          kind: "ConfigMap",
+          metadata,
+          data: { hosts, autopath: "true", zones: "" },
+        });
+      await assert.rejects(apply("2001:db8::7 printer.example\nnonsense"), /hosts: line 2 is not/);
+      await apply("2001:db8::7 printer.example");
       await waitFor("the short name is an alias", async () => {
         const response = await inPod(
           "web",
@@ -125,8 +132,8 @@ for (const { families, nodes, workers, skip } of clusters)
         assert.match(response, /canonical name = web\.default\.svc\.cluster\.local[^]*Address: 2001:db8::7/);
         return true;
       });
-      await waitFor("the faulty line is reported", async () =>
-        (await lab.kubectl.ok(["get", "events", "-n", "kube-system"])).includes("hosts: line 2 is not"),
+      await waitFor("the unknown key is reported", async () =>
+        (await lab.kubectl.ok(["get", "events", "-n", "kube-system"])).includes("zones: unknown key"),
       );
     });
 

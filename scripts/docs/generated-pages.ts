@@ -3,12 +3,14 @@ import { createProgram } from "#cli/program.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
 import { withAddonTable } from "./addon-table.ts";
 import { cliReference } from "./cli-reference.ts";
+import { withClusterSettingsTable } from "./cluster-settings-table.ts";
 import { configurationReference } from "./configuration-reference.ts";
 import { metricCatalog } from "./metric-catalog.ts";
 import { metricsReference } from "./metrics-reference.ts";
 import { withProgramTables } from "./program-tables.ts";
 
 const addons = "docs/operate/addons.md";
+const configMaps = "docs/reference/configmaps.md";
 const requirements = "docs/install/requirements.md";
 
 /** The command tree. It needs no context, because no command is run. */
@@ -23,6 +25,7 @@ export async function stalePages(
     { path: "docs/reference/configuration.md", markdown: configurationReference() },
     { path: "docs/reference/metrics.md", markdown: metricsReference(await metricCatalog()) },
     { path: addons, markdown: withAddonTable(read(addons)) },
+    { path: configMaps, markdown: withClusterSettingsTable(read(configMaps)) },
     { path: requirements, markdown: withProgramTables(read(requirements)) },
   ].filter(({ path, markdown }) => read(path) !== markdown);
 }

@@ -2,6 +2,9 @@
  * Reads and updates the set of enabled add-ons. The ConfigMap kube-system/trivet-addons has one key per enabled add-on,
  * so the set is replicated, watched and backed up like any other object.
  */
+import { isBuiltInAddon } from "#kube/contracts/addons.ts";
+import { textType, errorsFor } from "#kube/contracts/config-key.ts";
+import type { ConfigMapRules } from "#kube/contracts/config-key.ts";
 import type { AddonName } from "#kube/contracts/addons.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import { hasReason } from "#lib/base/errors.ts";
@@ -12,6 +15,13 @@ import { unlessMissing } from "./custom/dynamic-client.ts";
 export const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
 
 const maxAttempts = 10;
+
+const addonState = textType('"enabled" or "disabled"', (text) => [enabledValue, "disabled"].includes(text));
+
+export const addonsRules: ConfigMapRules = {
+  errorsOf: (key, text) => (isBuiltInAddon(key) ? errorsFor(addonState, text) : undefined),
+  enabledBy: (data) => [...enabledAddonsIn({ metadata: {}, data })],
+};
 
 export function enabledAddonsIn(state: ConfigMap | undefined): Set<string> {
   const entries = Object.entries(state?.data ?? {});

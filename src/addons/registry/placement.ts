@@ -3,6 +3,7 @@
  * read-only copy. It also orders them for pulls, and describes their state for `trivet status`. It does no I/O.
  */
 import { joinHostPort } from "#lib/base/host-port.ts";
+import { rulesOfKeys } from "#kube/contracts/config-key.ts";
 import { registryHost, registryPort } from "#kube/contracts/registry.ts";
 
 /** The data of the registry's ConfigMap. Each of the two nodes writes its own state. */
@@ -16,6 +17,8 @@ export interface Placement {
   /** A former primary that was replaced by a node without a complete copy. */
   lost?: string;
 }
+
+export const placementRules = rulesOfKeys(["primary", "primaryState", "standby", "standbyState", "lost"]);
 
 export const serving = "serving";
 export const copying = "copying";

@@ -14,6 +14,7 @@ import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts
 import { controllerOf } from "#control-plane/controllers/owner.ts";
 import { timestamp } from "#control-plane/controllers/pod.ts";
 import type { WorkloadName } from "./workloads.ts";
+import type { ConfigMapRules } from "#kube/contracts/config-key.ts";
 
 const configMapName = "trivet-rebalance";
 /** This key is not a valid node name, so it cannot collide with an outage. */
@@ -73,16 +74,26 @@ function hasFailed(view: View, node: Node): boolean {
     .some((pod) => ["ReplicaSet", "StatefulSet"].includes(controllerOf(pod)?.kind ?? ""));
 }
 
-/** Ignores entries that cannot be parsed, which causes no evictions. */
+export const stateRules: ConfigMapRules = {
+  errorsOf(key, text) {
+    const { outages, lastMove } = parseState({ [key]: text });
+    return outages.length > 0 || lastMove ? [] : ["must have ISO 8601 times"];
+  },
+};
+
 export function readRebalanceState(view: View): RebalanceState {
-  const { [lastMoveKey]: move = "", ...intervals } =
-    view.get(configMaps, "kube-system", configMapName)?.data ?? {};
+  const state = parseState(view.get(configMaps, "kube-system", configMapName)?.data ?? {});
+  return { ...state, outages: state.outages.filter(({ fromMs, untilMs }) => fromMs <= untilMs) };
+}
+
+/** Ignores entries that cannot be parsed, which causes no evictions. */
+function parseState({ [lastMoveKey]: move = "", ...intervals }: Record<string, string>): RebalanceState {
   const outages = Object.entries(intervals)
     .map(([node, interval]) => {
       const [from = "", until = ""] = interval.split("/");
       return { node, fromMs: Date.parse(from), untilMs: until === ".." ? Infinity : Date.parse(until) };
     })
-    .filter(({ fromMs, untilMs }) => fromMs <= untilMs);
+    .filter(({ fromMs, untilMs }) => !Number.isNaN(fromMs + untilMs));
   const [at = "", kind = "", namespace = "", name = ""] = move.split(/[ /]/);
   const atMs = Date.parse(at);
   return Number.isNaN(atMs) ? { outages } : { outages, lastMove: { atMs, kind, namespace, name } };

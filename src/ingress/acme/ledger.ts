@@ -7,6 +7,7 @@ import * as v from "valibot";
 import { tryParseJson } from "#lib/base/validate.ts";
 import type { Schema } from "#lib/base/validate.ts";
 import { equalJson } from "#lib/base/json.ts";
+import { textType, rulesOfKeys } from "#kube/contracts/config-key.ts";
 import type { WriteOptions } from "#kube/client/types.ts";
 import type { ObjectCache } from "../control/object-cache.ts";
 import { ingressMetadata } from "../names.ts";
@@ -21,12 +22,15 @@ export interface Ledger {
 
 const metadata = { namespace: ingressMetadata.namespace, name: `${ingressMetadata.name}-acme` };
 const field = "acme-ledger";
+const anyObject = v.record(v.string(), v.unknown());
+const ledgerType = textType("a JSON object", (text) => tryParseJson(anyObject, text) !== undefined);
+export const ledgerRules = rulesOfKeys([field], ledgerType);
 
 export function readLedger(cache: ObjectCache): Ledger {
   const stored = cache.informerOf("ConfigMap")?.get(`${metadata.namespace}/${metadata.name}`);
   const text = (stored as Objects["ConfigMap"] | undefined)?.data?.[field] ?? "{}";
   // Only a manual edit can corrupt the ledger. Like a deletion, that resets the quotas and must not stop renewals.
-  const parsed = tryParseJson(v.record(v.string(), v.unknown()), text);
+  const parsed = tryParseJson(anyObject, text);
   const validEntries = <T>(name: keyof Ledger, schema: Schema<T>) =>
     Object.fromEntries(
       Object.entries(parsed?.[name] ?? {}).filter((entry): entry is [string, T] => v.is(schema, entry[1])),

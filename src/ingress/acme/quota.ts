@@ -3,6 +3,7 @@
  * an account 300 orders in 3 hours, and a registered domain 50 new certificates in a week.
  */
 import { hash } from "node:crypto";
+import { acmeLimit } from "../plan/settings.ts";
 
 /** The expiry time of each charge, keyed by "BUCKET ID". Charges with the same ID count once. */
 export type Usage = Record<string, number>;
@@ -91,7 +92,7 @@ function domainsOf(hostnames: string[]): string[] {
 function limitOf(settings: Record<string, string>, name: string, defaultLimit: number): number {
   const text = settings[name]?.trim();
   if (!text) return defaultLimit;
-  if (!/^\d+$/.test(text)) throw new Error(`the setting ${name} is not a valid number`);
+  if (!acmeLimit.parse(text)) throw new Error(`the setting ${name} is not a valid number`);
   return Number(text);
 }
 

@@ -4,6 +4,7 @@
  * control-plane nodes and the next leader read it. Each line is a subject (usually a hostname), followed by the
  * namespaces that claim it.
  */
+import { rulesOfKeys } from "#kube/contracts/config-key.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import { ingressMetadata } from "../names.ts";
 import { fairShare } from "../plan/budgets.ts";
@@ -16,6 +17,7 @@ import type { IngressDeps, ObjectCache } from "./object-cache.ts";
 const metadata = { namespace: ingressMetadata.namespace, name: `${ingressMetadata.name}-hostnames` };
 export const seniorityRecordKey = keyOf({ metadata });
 const field = "hostname-claims";
+export const rules = rulesOfKeys([field]);
 /** A ConfigMap is limited to 1 MiB. */
 const recordBytesMax = 900_000;
 

@@ -1,4 +1,5 @@
 /** Reads which proxies in front of the nodes are trusted. The keys of the settings are those of ingress-nginx. */
+import type { ConfigData } from "#kube/contracts/config-key.ts";
 import { ingressKey } from "../names.ts";
 import { hexRangeOf, parseRange } from "./address-ranges.ts";
 import type { Draft } from "./draft.ts";
@@ -22,7 +23,7 @@ export function trustProxies(draft: Draft): void {
 }
 
 /** Invalid settings are not ignored: all clients would get their proxy's address, which an allow list may contain. */
-function parseForwarding(settings: Record<string, string>): { forwarding?: Forwarding; errors: string[] } {
+export function parseForwarding(settings: ConfigData): { forwarding?: Forwarding; errors: string[] } {
   const textOf = (key: string): string => settings[key]?.trim().toLowerCase() ?? "";
   const switchedOn = switchKeys.filter((key) => !/^(false|f|0|)$/.test(textOf(key)));
   if (switchedOn.length === 0) return { errors: [] };

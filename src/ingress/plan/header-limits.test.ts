@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseHeaderLimits } from "./header-limits.ts";
+import { settingsRules } from "./settings.ts";
 
 test("a size raises its limit up to the maximum, and any other value keeps the default", () => {
   const cases: [value: string, kib: number, problem?: RegExp][] = [
@@ -13,12 +14,16 @@ test("a size raises its limit up to the maximum, and any other value keeps the d
     ...["", "-1", "1.5m", "1g", "128 k", "4 128k;", "4 4 128k"].map((value): [string, number, RegExp] => [
       value,
       64,
-      /ignored/,
+      /must be a size/,
     ]),
   ];
   for (const [value, kib, problem = /^$/] of cases) {
     const { limits, problems } = parseHeaderLimits({ "large-client-header-buffers": value });
     assert.deepEqual(limits, { requestBytes: kib << 10, responseBytes: 64 << 10 }, value);
-    assert.match(problems.join(), problem, value);
+    assert.match(
+      [...problems, ...settingsRules.errorsOf("large-client-header-buffers", value)!].join(),
+      problem,
+      value,
+    );
   }
 });

@@ -11,6 +11,11 @@ const sides = new Map<string, keyof HeaderLimits>([
 ]);
 export const headerLimitKeys = [...sides.keys()];
 
+export const bufferSize = {
+  expected: 'a size such as "128k" or "4 128k"',
+  parse: bufferBytesOf,
+  format: String,
+};
 const bufferBytesMax = 1 << 20;
 
 /** A setting can only raise a limit, because values written for ingress-nginx were meant to raise its lower defaults. */
@@ -21,10 +26,9 @@ export function parseHeaderLimits(settings: Record<string, string>): {
   const limits = { ...defaultHeaderLimits };
   const problems: string[] = [];
   for (const [key, side] of sides) {
-    const bytes = bufferBytesOf(settings[key] ?? "0");
-    if (bytes === undefined) problems.push(`${key} is ignored: it must be a size such as "128k" or "4 128k"`);
-    else if (bytes > bufferBytesMax) problems.push(`${key} is reduced to the maximum of 1m`);
-    limits[side] = Math.max(limits[side], Math.min(bytes ?? 0, bufferBytesMax));
+    const bytes = bufferBytesOf(settings[key] ?? "0") ?? 0;
+    if (bytes > bufferBytesMax) problems.push(`${key} is reduced to the maximum of 1m`);
+    limits[side] = Math.max(limits[side], Math.min(bytes, bufferBytesMax));
   }
   return { limits, problems };
 }

@@ -1,4 +1,5 @@
 /** Provides functions for the wildcard hostnames, paths and regular expressions in routes. */
+import { succeeds } from "#lib/base/errors.ts";
 import type { Match } from "./model.ts";
 
 export const anyHostname = "*";
@@ -59,12 +60,7 @@ export function escapeRegex(text: string): string {
  * converted, JavaScript's parser is close enough to catch typos. An expression that PCRE still rejects matches nothing.
  */
 export function isRegex(source: string): boolean {
-  try {
-    RegExp(source.replaceAll(/\(\?[ims]+\)/g, "").replaceAll("(?P<", "(?<"));
-    return true;
-  } catch {
-    return false;
-  }
+  return succeeds(() => RegExp(source.replaceAll(/\(\?[ims]+\)/g, "").replaceAll("(?P<", "(?<")));
 }
 
 export function anchorRegex(regex: string): string {

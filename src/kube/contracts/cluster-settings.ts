@@ -4,8 +4,8 @@ import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import { isTimeZone } from "#kube/kinds/time-zone.ts";
 import { parseDurationMs } from "#lib/base/duration.ts";
-import { onOff, textType } from "./config-key.ts";
-import type { ConfigKey } from "./config-key.ts";
+import { errorsFor, onOff, textType } from "./config-key.ts";
+import type { ConfigData, ConfigKey, ConfigMapRules } from "./config-key.ts";
 import { isValidPodFailover, podFailoverSeconds } from "./pod-failover.ts";
 import { settingsName, settingsNamespace } from "./settings.ts";
 
@@ -100,6 +100,19 @@ export const clusterSettings = {
     ...onInNewClusters,
   }),
 };
+
+const all: ConfigKey[] = Object.values(clusterSettings);
+export const protections = all.filter(({ safe }) => safe !== undefined);
+
+export const settingsRules: ConfigMapRules = {
+  errorsOf: (key, text) => errorsFor(all.find((each) => each.key === key)?.type, text),
+  enabledBy: protectionsOn,
+};
+
+/** Returns the keys of the protections that are in effect. */
+export function protectionsOn(data: ConfigData): string[] {
+  return protections.map(({ key }) => key).filter((key) => (data[key] ?? "off") !== "off");
+}
 
 export const customDnsDisabled = `all keys are ignored in this cluster; to apply them, run: ${commandToSet(clusterSettings.customDns, true)}`;
 

@@ -22,6 +22,18 @@ export interface ConfigKey<T = unknown> {
   safe?: T;
 }
 
+/** How the API server checks writes to a ConfigMap. */
+export interface ConfigMapRules {
+  /** Returns what is wrong with a value, or undefined if the key is unknown. */
+  errorsOf(key: string, text: string): string[] | undefined;
+  /** Describes accepted values that do not have their full effect. */
+  warningsOf?(data: ConfigData): string[];
+  /** Returns what a deletion of the ConfigMap would turn off. */
+  enabledBy?(data: ConfigData): string[];
+  /** Set if the cluster never writes the ConfigMap, which may then be immutable. */
+  isUserOwned?: boolean;
+}
+
 export const onOff: ValueType<boolean> = {
   expected: '"on" or "off"',
   parse: (text) => (text === "on" || text === "off" ? text === "on" : undefined),
@@ -38,6 +50,16 @@ export function valueIn<T>(data: ConfigData | undefined, declared: ConfigKey<T>)
   const text = data?.[declared.key];
   if (text === undefined) return declared.default;
   return declared.type.parse(text) ?? declared.safe ?? declared.default;
+}
+
+/** Implements `ConfigMapRules.errorsOf`. An unknown key has no type. */
+export function errorsFor(type: ValueType<unknown> | undefined, text: string): string[] | undefined {
+  return type && (type.parse(text) === undefined ? [`must be ${type.expected}`] : []);
+}
+
+/** Returns the rules of a ConfigMap whose keys all have one type. */
+export function rulesOfKeys(keys: readonly string[], type = textType("text", () => true)): ConfigMapRules {
+  return { errorsOf: (key, text) => (keys.includes(key) ? errorsFor(type, text) : undefined) };
 }
 
 /** Parses a user's input. Throws a RangeError if it is invalid. */

@@ -4,7 +4,9 @@
  * has in a Node annotation.
  */
 import * as v from "valibot";
+import { succeeds } from "#lib/base/errors.ts";
 import { parseJson, tryParseJson } from "#lib/base/validate.ts";
+import { rulesOfKeys, textType } from "./config-key.ts";
 
 export const catalogueNamespace = "kube-system";
 export const catalogueName = "trivet-images";
@@ -80,6 +82,11 @@ export const imageDistributionSchema = v.object({
   missing: v.array(v.object({ node: v.string(), reason: v.string() })),
 });
 export type ImageDistribution = v.InferOutput<typeof imageDistributionSchema>;
+
+const catalogueType = textType("a catalogue of images in JSON", (text) =>
+  succeeds(() => catalogueFromConfigMap({ data: { [catalogueKey]: text } })),
+);
+export const catalogueRules = rulesOfKeys([catalogueKey], catalogueType);
 
 /** Throws if the ConfigMap was edited into something that is not a valid catalogue. */
 export function catalogueFromConfigMap(configMap: { data?: Record<string, string> } | undefined): Catalogue {

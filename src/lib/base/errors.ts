@@ -123,10 +123,10 @@ export function toError(error: unknown): Error {
   return error instanceof Error ? error : new Error(String(error), { cause: error });
 }
 
-/** Returns false if `parse` throws. */
-export function succeeds(parse: () => unknown): boolean {
+/** Returns false if `action` throws. */
+export function succeeds(action: () => unknown): boolean {
   try {
-    parse();
+    action();
     return true;
   } catch {
     return false;

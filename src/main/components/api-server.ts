@@ -17,6 +17,10 @@ import { createBackupRoute } from "#cluster/recovery/backup.ts";
 import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { createRecoveryRoute } from "#cluster/recovery/recovery.ts";
 import { tokenIssuer } from "#cluster/state/identity.ts";
+import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
+import { trivetConfigMaps } from "#apiserver/admission/trivet-config-maps.ts";
+import { undoManager } from "#ops/undo/plan/step.ts";
+import { journalDirectory } from "#ops/undo/journal/segments.ts";
 import { allKinds } from "#kube/kinds/all.ts";
 import { wildcardAddress } from "#kube/kinds/ip-families.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
@@ -27,6 +31,7 @@ import { version } from "#lib/base/version.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import { createApiFiles, startNodeEncryption, startNodeAuthentication } from "./api-flags.ts";
 import type { ApiFiles } from "./api-flags.ts";
+import { configMapRules } from "./config-map-rules.ts";
 import type { ControlPlaneContext, StartupPhase } from "./context.ts";
 import { managementOptions } from "./management.ts";
 import { SettingsWarnings } from "./settings-warnings.ts";
@@ -51,11 +56,12 @@ export async function startApiServer(
   const files = createApiFiles(node, () => phase().services?.client);
   lifecycle.add("configuration reloader", files.reloader);
   const encryption = lifecycle.add("encryption", await startNodeEncryption(node, files));
-  const settingsWarnings = new SettingsWarnings(() => server.registry, identity.settings.clusterDomain);
+  const settingsWarnings = new SettingsWarnings(() => server.registry);
+  const rules = configMapRules(() => cachedSettings(server.registry), identity.settings.clusterDomain);
   const management = createManagement(
     managementOptions(node, phase, async () => [
       ...encryptionWarnings(encryption, server.registry),
-      ...(await settingsWarnings.ofCluster()),
+      ...(await settingsWarnings.ofCluster(rules, journalDirectory(dataDir))),
     ]),
   );
   const audit = await startNodeAudit(dataDir, files, () => server.registry, logger);
@@ -75,7 +81,7 @@ export async function startApiServer(
     auditor: audit.auditor,
     signOn: await startNodeAuthentication(files, tokenIssuer(identity.settings), logger),
     resourcesAdded: addonsStarted,
-    extraAdmission: [settingsWarnings],
+    extraAdmission: [settingsWarnings, trivetConfigMaps(rules, undoManager)],
     checkEviction: checkLastCopies,
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },

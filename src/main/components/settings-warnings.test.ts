@@ -1,15 +1,12 @@
 /** Tests the warnings about settings, using a complete API server on a host in Tokyo. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { TestContext } from "node:test";
-import { testServer } from "#apiserver/server/server.test-support.ts";
 import { configMaps, cronJobs } from "#control-plane/controllers/kubernetes.ts";
-import { createClient } from "#kube/client/client.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { readSetting } from "#kube/client/cluster-settings.ts";
-import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { applyNewClusterDefaults } from "./new-cluster.ts";
-import { SettingsWarnings } from "./settings-warnings.ts";
+import { writeLastSetting } from "#ops/undo/journal/last-setting.ts";
+import { start } from "./config-map-rules.test-support.ts";
 
 process.env["TZ"] = "Asia/Tokyo";
 
@@ -40,51 +37,30 @@ test("a new cluster uses its first host's zone, and applies coredns-custom", asy
   assert.deepEqual([...headers, ...(await status())], []);
 });
 
-test("ignored keys and invalid values are reported", async (t) => {
-  const { configure, headers, status } = await start(t);
-  await configure("trivet-settings", { "coredns-custom": "on", "cronjob-time-zone": "Tokyo" });
+test("ignored keys and stored invalid values are reported", async (t) => {
+  const { configure, unchecked, status } = await start(t);
+  await unchecked(() => configure("trivet-settings", { "coredns-custom": "on", "audit-log": "true" }));
   await configure("coredns-custom", { "a.override": "whoami" });
-  await configure("trivet-ingress", {
-    "acme-email": "a@example.org",
-    "use-gzip": "true",
-    "large-client-header-buffers": "8 1m",
-    "proxy-buffer-size": "64 KB",
-  });
-  assert.equal(headers.length, 3);
+  await configure("trivet-ingress", { "use-gzip": "true", "large-client-header-buffers": "8 1m" });
   assert.deepEqual(
     (await status()).map((each) => each.replace("ConfigMap kube-system/", "")),
     [
+      'trivet-settings: data[audit-log]: Invalid value: "true": must be "on" or "off"',
       'coredns-custom: a.override, line 1 is ignored: "whoami" is not supported',
-      "trivet-ingress: these keys are not implemented and are ignored: use-gzip",
       "trivet-ingress: large-client-header-buffers is reduced to the maximum of 1m",
-      'trivet-ingress: proxy-buffer-size is ignored: it must be a size such as "128k" or "4 128k"',
-      'trivet-settings: cronjob-time-zone: unknown time zone "Tokyo", so CronJobs use UTC',
+      "trivet-ingress: data[use-gzip]: unknown key, which is ignored",
     ],
   );
 });
 
-async function start(t: TestContext) {
-  const backend = new MemoryBackend();
-  const warnings: SettingsWarnings = new SettingsWarnings(() => server.registry, "cluster.local");
-  const server = testServer({ backend, extraAdmission: [warnings] });
-  t.after(async () => {
-    await server.close();
-    await backend.close();
-  });
-  await server.ready();
-  const headers: string[] = [];
-  const client = createClient({
-    async transport(request) {
-      const response = await server.handler({
-        ...request,
-        user: { name: "admin", groups: ["system:masters"] },
-      });
-      if (response.headers["warning"]) headers.push(String(response.headers["warning"]));
-      return response;
-    },
-    userAgent: "test",
-  });
-  const configure = (name: string, data: object) =>
-    client.create(configMaps, { metadata: { namespace: "kube-system", name }, data });
-  return { client, configure, headers, status: () => warnings.ofCluster() };
-}
+test("protections that were deleted are reported, but not those that the cluster never had", async (t) => {
+  const { client, configure, unchecked, journal, status } = await start(t);
+  await configure("trivet-settings", { "undo-history": "30d" });
+  await writeLastSetting(journal, "30d");
+  assert.deepEqual(await status(), []);
+  await unchecked(() => client.delete(configMaps, "kube-system", "trivet-settings"));
+  assert.match(
+    (await status()).join(),
+    /audit-log is missing.*volume-trash is missing.*"undo-history":"30d"/,
+  );
+});

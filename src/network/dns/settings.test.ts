@@ -29,7 +29,7 @@ test("each invalid entry is reported, and the others still apply", () => {
     "cluster.local",
   );
   assert.deepEqual(problems, [
-    "Corefile: unknown key; valid keys are stubDomains, upstreamNameservers, parallelUpstreams, hosts, aliases and autopath",
+    "Corefile: unknown key; valid keys are stubDomains, upstreamNameservers, parallelUpstreams, hosts, aliases, autopath",
     'autopath: must be "true" or "false", not "yes"',
     `stubDomains: "svc.cluster.local" is inside the cluster domain`,
     'stubDomains: "a b" is not a valid domain',

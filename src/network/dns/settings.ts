@@ -6,6 +6,7 @@
 import { isIP } from "node:net";
 import { joinHostPort, splitHostPort } from "#lib/base/host-port.ts";
 import { isObject } from "#lib/base/json.ts";
+import type { ConfigMapRules } from "#kube/contracts/config-key.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 
@@ -36,6 +37,16 @@ export const noSettings: DnsSettings = {
   autopath: false,
 };
 
+const keys = ["stubDomains", "upstreamNameservers", "parallelUpstreams", "hosts", "aliases", "autopath"];
+
+export function dnsRules(clusterDomain: string): ConfigMapRules {
+  return {
+    errorsOf: (key, text) =>
+      keys.includes(key) ? readSettings({ [key]: text }, noSettings, clusterDomain).problems : undefined,
+    isUserOwned: true,
+  };
+}
+
 type ReportProblem = (problem: string) => undefined;
 
 /**
@@ -46,19 +57,9 @@ export function readSettings(
   previous: DnsSettings,
   clusterDomain: string,
 ): { settings: DnsSettings; problems: string[] } {
-  const {
-    stubDomains,
-    upstreamNameservers,
-    parallelUpstreams,
-    hosts = "",
-    aliases,
-    autopath,
-    ...unknown
-  } = data;
-  const problems = Object.keys(unknown).map(
-    (key) =>
-      `${key}: unknown key; valid keys are stubDomains, upstreamNameservers, parallelUpstreams, hosts, aliases and autopath`,
-  );
+  const { stubDomains, upstreamNameservers, parallelUpstreams, hosts = "", aliases, autopath } = data;
+  const unknown = Object.keys(data).filter((key) => !keys.includes(key));
+  const problems = unknown.map((key) => `${key}: unknown key; valid keys are ${keys.join(", ")}`);
   const reporterFor =
     (key: string): ReportProblem =>
     (problem) =>
