@@ -11,7 +11,7 @@ import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { WorkQueue } from "#lib/async/work-queue.ts";
-import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
+import { addonsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { Addon, ApiExtensions, RunningAddon } from "./addon.ts";
 import { recordSelection, secrets } from "./custom/record.ts";
 import { applyObjects, deleteObjects } from "./objects.ts";
@@ -74,7 +74,7 @@ export class AddonHost {
     this.#informer = createInformer<ConfigMap>({
       client,
       resource: configMaps,
-      namespace: addonsNamespace,
+      namespace: settingsNamespace,
       fieldSelector: `metadata.name=${addonsName}`,
       clock,
       logger,
@@ -151,7 +151,7 @@ export class AddonHost {
   }
 
   #state(): ConfigMap | undefined {
-    return this.#informer.get(`${addonsNamespace}/${addonsName}`);
+    return this.#informer.get(`${settingsNamespace}/${addonsName}`);
   }
 
   #enqueueAll(state: ConfigMap | undefined): void {

@@ -9,7 +9,7 @@ import type { AddonName } from "#kube/contracts/addons.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
-import { addonsName, addonsNamespace, enabledValue } from "#kube/contracts/settings.ts";
+import { addonsName, enabledValue, settingsNamespace } from "#kube/contracts/settings.ts";
 import { unlessMissing } from "./custom/dynamic-client.ts";
 
 export const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
@@ -29,7 +29,9 @@ export function enabledAddonsIn(state: ConfigMap | undefined): Set<string> {
 }
 
 export async function isAddonEnabled(client: Client, name: AddonName): Promise<boolean> {
-  return enabledAddonsIn(await unlessMissing(client.get(configMaps, addonsNamespace, addonsName))).has(name);
+  return enabledAddonsIn(await unlessMissing(client.get(configMaps, settingsNamespace, addonsName))).has(
+    name,
+  );
 }
 
 /** Updates the set atomically, and returns the stored ConfigMap. `change` is called again after a conflict. */
@@ -38,7 +40,7 @@ export async function updateEnabledAddons(
   change: (enabled: ReadonlySet<string>) => ReadonlySet<string>,
 ): Promise<ConfigMap> {
   for (let attempt = 1; ; attempt++) {
-    const current = await unlessMissing(client.get<ConfigMap>(configMaps, addonsNamespace, addonsName));
+    const current = await unlessMissing(client.get<ConfigMap>(configMaps, settingsNamespace, addonsName));
     const enabled = change(enabledAddonsIn(current));
     const data = Object.fromEntries([...enabled].sort().map((name) => [name, enabledValue]));
     if (current !== undefined && JSON.stringify(data) === JSON.stringify(current.data ?? {})) return current;
@@ -47,7 +49,7 @@ export async function updateEnabledAddons(
       return await client.create<ConfigMap>(configMaps, {
         apiVersion: "v1",
         kind: "ConfigMap",
-        metadata: { name: addonsName, namespace: addonsNamespace },
+        metadata: { name: addonsName, namespace: settingsNamespace },
         data,
       });
     } catch (error) {

@@ -7,10 +7,8 @@ import { qualifiedResourceName } from "#lib/base/status.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import {
   addonsName,
-  addonsNamespace,
   customDnsName,
   dnsSettingsName,
-  dnsSettingsNamespace,
   settingsName,
   settingsNamespace,
 } from "#kube/contracts/settings.ts";
@@ -35,8 +33,8 @@ const trivetRules = [
   ["get,list,watch | networking.k8s.io | networkpolicies,servicecidrs"],
   ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
   [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
-  [`get,list,watch | core | configmaps | ${dnsSettingsName},${customDnsName}`, dnsSettingsNamespace],
-  [`get | core | configmaps | ${addonsName}`, addonsNamespace],
+  [`get,list,watch | core | configmaps | ${dnsSettingsName},${customDnsName}`, settingsNamespace],
+  [`get | core | configmaps | ${addonsName}`, settingsNamespace],
   [`get,list,watch | core | configmaps | ${settingsName}`, settingsNamespace],
 ].map(([text = "", namespace]) => ({ rule: expandRule(text), namespace }));
 

@@ -1,7 +1,7 @@
 /** Reads which add-ons are enabled from the ConfigMap that the add-on manager writes. */
 import type { AddonName } from "#kube/contracts/addons.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { addonsName, addonsNamespace, enabledValue } from "#kube/contracts/settings.ts";
+import { addonsName, enabledValue, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { View } from "./controller.ts";
 import { configMaps } from "./kubernetes.ts";
 
@@ -11,5 +11,5 @@ export function isAddonsConfigChange(object: KubeObject | undefined, old: KubeOb
 }
 
 export function isAddonEnabled(view: View, name: AddonName): boolean {
-  return view.get(configMaps, addonsNamespace, addonsName)?.data?.[name] === enabledValue;
+  return view.get(configMaps, settingsNamespace, addonsName)?.data?.[name] === enabledValue;
 }

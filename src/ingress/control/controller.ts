@@ -9,7 +9,7 @@ import { enabledAddonsIn } from "#addons/manager/state.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
-import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
+import { addonsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { AcmeIssuer } from "../acme/issuer.ts";
 import { readLedger } from "../acme/ledger.ts";
 import { PendingCertificates } from "../acme/pending.ts";
@@ -199,7 +199,7 @@ class Controller implements RunningAddon {
 
   /** If the add-on has been disabled, returns a plan without proxies, which clears the addresses from all statuses. */
   #planIfDisabled(): Plan | undefined {
-    const state = this.#cache.informerOf("ConfigMap")?.get(`${addonsNamespace}/${addonsName}`);
+    const state = this.#cache.informerOf("ConfigMap")?.get(`${settingsNamespace}/${addonsName}`);
     if (!this.#cache.isSynced || enabledAddonsIn(state).has("ingress")) return undefined;
     const view = new TrackingView(this.#cache, this.#options.isReserved);
     return plan(view, { hasProxies: false, seniority: storedSeniority(view) });

@@ -7,13 +7,7 @@
 import * as balancing from "#kube/contracts/load-balancing.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import {
-  addonsName,
-  addonsNamespace,
-  enabledValue,
-  settingsName,
-  settingsNamespace,
-} from "#kube/contracts/settings.ts";
+import { addonsName, enabledValue, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { loadBalancerAddressesOf } from "./addresses.ts";
 import type { Draft } from "./draft.ts";
 import { gatewayGroup } from "./gateway-api.ts";
@@ -52,7 +46,7 @@ export class DedicatedAddresses {
 
   constructor(draft: Draft) {
     const dataOf = (key: string): Record<string, string> => draft.view.get("ConfigMap", key)?.data ?? {};
-    const isEnabled = dataOf(`${addonsNamespace}/${addonsName}`)["loadbalancer"] === enabledValue;
+    const isEnabled = dataOf(`${settingsNamespace}/${addonsName}`)["loadbalancer"] === enabledValue;
     const hasPool = clusterSettings.loadBalancerPool.key in dataOf(`${settingsNamespace}/${settingsName}`);
     this.#draft = draft;
     this.#source = !isEnabled ? undefined : hasPool ? "pool" : "nodes";

@@ -1,16 +1,14 @@
-/** Names the ConfigMaps that hold cluster-wide settings. */
+/** Names the ConfigMaps that hold cluster-wide settings. They share one namespace. */
 
 export const settingsNamespace = "kube-system";
 export const settingsName = "trivet-settings";
 
 /** The ConfigMap that configures the cluster's DNS, which every node may read. */
-export const dnsSettingsNamespace = "kube-system";
 export const dnsSettingsName = "kube-dns";
 
 /** k3s' ConfigMap of CoreDNS directives. */
 export const customDnsName = "coredns-custom";
 
 /** The ConfigMap that has a key for each enabled add-on. */
-export const addonsNamespace = "kube-system";
 export const addonsName = "trivet-addons";
 export const enabledValue = "enabled";

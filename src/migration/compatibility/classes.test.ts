@@ -5,7 +5,7 @@ import { builtIn } from "#ingress/control/resources.ts";
 import { StorageTestCluster } from "#storage/local/cluster.test-support.ts";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { configMaps, storageClasses } from "#control-plane/controllers/kubernetes.ts";
-import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
+import { addonsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { IngressClass } from "#kube/kinds/types/networking-v1.d.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { compatibilityClassController } from "./classes.ts";
@@ -21,7 +21,7 @@ async function startCluster(context: TestContext): Promise<StorageTestCluster> {
 async function enableWith({ client }: StorageTestCluster, ...serving: string[]): Promise<void> {
   await updateEnabledAddons(client, () => new Set(["compatibility-classes", ...serving]));
   await until(async () => {
-    const { annotations = {} } = (await client.get(configMaps, addonsNamespace, addonsName)).metadata;
+    const { annotations = {} } = (await client.get(configMaps, settingsNamespace, addonsName)).metadata;
     return Object.values(annotations).join() === serving.map(() => "created").join();
   }, "the classes");
 }

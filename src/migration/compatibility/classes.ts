@@ -14,7 +14,7 @@ import { configMaps, storageClasses } from "#control-plane/controllers/kubernete
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import { compatibilityClasses, compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
 import type { ClassKind } from "#kube/contracts/compatibility-classes.ts";
-import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
+import { addonsName, settingsNamespace } from "#kube/contracts/settings.ts";
 
 const resources: Record<ClassKind, Resource> = {
   StorageClass: storageClasses,
@@ -35,7 +35,7 @@ export const compatibilityClassController: Controller = {
   concurrency: "serial",
   *plan(view, key) {
     const kind = key as ClassKind;
-    const state = view.get(configMaps, addonsNamespace, addonsName);
+    const state = view.get(configMaps, settingsNamespace, addonsName);
     if (state === undefined) return;
     const annotation = `trivet.dev/compatibility-${resources[kind].plural}`;
     const progress = state.metadata.annotations?.[annotation];

@@ -1,13 +1,7 @@
 /** Translates the source's CoreDNS configuration into the ConfigMaps of Trivet's DNS. */
 import { valueIn } from "#kube/contracts/config-key.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import {
-  customDnsName,
-  dnsSettingsName,
-  dnsSettingsNamespace,
-  settingsName,
-  settingsNamespace,
-} from "#kube/contracts/settings.ts";
+import { customDnsName, dnsSettingsName, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { readCustomConfig } from "#network/dns/custom/server-blocks.ts";
@@ -29,10 +23,10 @@ export function translateDns(draft: Draft): void {
 }
 
 function copyCustomConfig(draft: Draft, custom: KubeObject): void {
-  draft.addSettings({ namespace: dnsSettingsNamespace, name: customDnsName }, dataOf(custom), [custom]);
+  draft.addSettings({ namespace: settingsNamespace, name: customDnsName }, dataOf(custom), [custom]);
   if (draft.copyOf(custom))
     draft.plan.leftBehind = draft.plan.leftBehind.filter(
-      ({ namespace, name }) => namespace !== dnsSettingsNamespace || name !== customDnsName,
+      ({ namespace, name }) => namespace !== settingsNamespace || name !== customDnsName,
     );
   const { problems } = readCustomConfig(dataOf(custom), "cluster.local");
   if (problems.length > 0)
@@ -63,7 +57,7 @@ function translateCorefile(draft: Draft, main: KubeObject | undefined, custom: K
     ...(Object.keys(stubDomains).length > 0 && { stubDomains: JSON.stringify(stubDomains) }),
     ...(hosts.length > 0 && { hosts: `${hosts.join("\n")}\n` }),
   };
-  draft.addSettings({ namespace: dnsSettingsNamespace, name: dnsSettingsName }, data, origins);
+  draft.addSettings({ namespace: settingsNamespace, name: dnsSettingsName }, data, origins);
 }
 
 function checkDnsAddress(draft: Draft): void {

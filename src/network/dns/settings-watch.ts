@@ -10,8 +10,8 @@ import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
 import {
   customDnsName,
   dnsSettingsName,
-  dnsSettingsNamespace as namespace,
   settingsName,
+  settingsNamespace as namespace,
 } from "#kube/contracts/settings.ts";
 import { noSettings, readSettings } from "./settings.ts";
 import type { DnsSettings } from "./settings.ts";

@@ -7,7 +7,7 @@ import { errorMessage } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { WorkQueue } from "#lib/async/work-queue.ts";
-import { addonsNamespace } from "#kube/contracts/settings.ts";
+import { settingsNamespace } from "#kube/contracts/settings.ts";
 import { DynamicClient, PendingError } from "./dynamic-client.ts";
 import { DriftWatch } from "./drift.ts";
 import { reconcileAddon } from "./reconcile.ts";
@@ -99,7 +99,7 @@ export class CustomAddonController {
     if (isNewRevision) for (const other of this.#watches.keys()) if (other !== name) this.#queue.add(other);
     if (spec.operation !== "delete") return;
     const { name: secretName = "", resourceVersion = "" } = secret.metadata;
-    await client.delete(secrets, addonsNamespace, secretName, {
+    await client.delete(secrets, settingsNamespace, secretName, {
       ...this.#fence,
       preconditions: { resourceVersion },
     });

@@ -8,11 +8,11 @@ import { parseJson } from "#lib/base/validate.ts";
 import type { Schema } from "#lib/base/validate.ts";
 import type { ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { addonsNamespace } from "#kube/contracts/settings.ts";
+import { settingsNamespace } from "#kube/contracts/settings.ts";
 
 export const secrets: ResourceName = { group: "", version: "v1", plural: "secrets" };
 export const recordType = "trivet.dev/addon.v1";
-export const recordSelection = { namespace: addonsNamespace, fieldSelector: `type=${recordType}` };
+export const recordSelection = { namespace: settingsNamespace, fieldSelector: `type=${recordType}` };
 export const recordPrefix = "trivet-addon.";
 
 export interface RecordSecret extends KubeObject {
@@ -107,7 +107,7 @@ export function decodeRecord(secret: RecordSecret): AddonRecord {
     const status = secret.data?.status === undefined ? fresh : decodeStatus(secret);
     return { name: nameOf(secret), spec, status };
   } catch (cause) {
-    const path = `${addonsNamespace}/${secret.metadata.name}`;
+    const path = `${settingsNamespace}/${secret.metadata.name}`;
     throw new Error(`Secret ${path} is corrupt: delete it and enable the add-on again`, { cause });
   }
 }

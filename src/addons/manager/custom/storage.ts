@@ -9,7 +9,7 @@ import { parseJson } from "#lib/base/validate.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { addonsName, addonsNamespace } from "#kube/contracts/settings.ts";
+import { addonsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { updateEnabledAddons, configMaps } from "../state.ts";
 import { unlessMissing } from "./dynamic-client.ts";
 import { encodeSpec, recordPrefix, recordType, secrets } from "./record.ts";
@@ -25,7 +25,7 @@ const maxUncompressedBytes = 32 * 2 ** 20;
 const maxAttempts = 10;
 
 export function readSecret(client: Client, name: string): Promise<RecordSecret | undefined> {
-  return unlessMissing(client.get<RecordSecret>(secrets, addonsNamespace, recordPrefix + name));
+  return unlessMissing(client.get<RecordSecret>(secrets, settingsNamespace, recordPrefix + name));
 }
 
 export function decodeObjects(secret: RecordSecret): KubeObject[] {
@@ -53,7 +53,7 @@ export async function storeDesiredState(
   desired: { spec: AddonSpec; objects?: string },
 ): Promise<void> {
   const data = { ...desired, spec: encodeSpec(desired.spec) };
-  const metadata = { namespace: addonsNamespace, name: recordPrefix + name };
+  const metadata = { namespace: settingsNamespace, name: recordPrefix + name };
   for (let attempt = 1; ; attempt++) {
     const current = await readSecret(client, name);
     if (current?.data?.spec === data.spec) break;
@@ -79,5 +79,5 @@ export async function storeDesiredState(
 export async function notifyNodes(client: Client): Promise<void> {
   await updateEnabledAddons(client, (enabled) => enabled);
   const annotations = { "trivet.dev/custom-addons-change": randomUUID() };
-  await client.patch(configMaps, addonsNamespace, addonsName, "merge", { metadata: { annotations } });
+  await client.patch(configMaps, settingsNamespace, addonsName, "merge", { metadata: { annotations } });
 }

@@ -2,7 +2,7 @@
 import type { AddonName } from "#kube/contracts/addons.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { StatusError } from "#lib/base/errors.ts";
-import { addonsName, addonsNamespace, enabledValue } from "#kube/contracts/settings.ts";
+import { addonsName, enabledValue, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { AgentContext } from "../context.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 import { configMaps } from "../types.ts";
@@ -35,7 +35,7 @@ export class Switches {
 
   /** Reads the enabled add-ons. If the API is unavailable, which is likely under pressure, the last result is kept. */
   async read(): Promise<this> {
-    const read = this.#context.client.get<ConfigMap>(configMaps, addonsNamespace, addonsName);
+    const read = this.#context.client.get<ConfigMap>(configMaps, settingsNamespace, addonsName);
     try {
       this.#addons = (await unlessAborted(read, AbortSignal.timeout(readTimeoutMs))).data;
     } catch (error) {
