@@ -9,7 +9,7 @@ import { largestVolumeBytes } from "#storage/local/node/disk-sizes.ts";
 import { StorageCallHandler } from "#storage/local/node/call-handler.ts";
 import { storeOf } from "#storage/local/node/removal.ts";
 import { validateCallResponse } from "#storage/local/plan/calls.ts";
-import type { Placement, RequestOf, StorageCalls } from "#storage/local/plan/calls.ts";
+import type { Placement, RequestOf, CallName, ResultOf } from "#storage/local/plan/calls.ts";
 import { remainingCapacity } from "#storage/local/plan/placement.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -18,11 +18,7 @@ import { withAdminClient } from "#ops/admin-client/node-access.ts";
 
 export interface Storage {
   /** Resolves when the operation has finished. */
-  call<C extends keyof StorageCalls>(
-    node: string,
-    call: C,
-    request: RequestOf<C>,
-  ): Promise<ReturnType<StorageCalls[C]>>;
+  call<C extends CallName>(node: string, call: C, request: RequestOf<C>): Promise<ResultOf<C>>;
   /** Returns the space for new volumes, and changes nothing. */
   capacityBytes(node: string, placement: Placement): Promise<number>;
 }

@@ -24,7 +24,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import { callsPath, driverName, formatHandle, isVolumeId, validateCallResponse } from "./plan/calls.ts";
-import type { StorageCalls, Handle, Inventory, RequestOf, StoredVolume } from "./plan/calls.ts";
+import type { CallName, ResultOf, Handle, Inventory, RequestOf, StoredVolume } from "./plan/calls.ts";
 import { volumeNameOf } from "./plan/new-volume.ts";
 import { handleOf, isDeleted, selectedNodeAnnotation } from "./plan/objects.ts";
 import { snapshotContents } from "./plan/snapshot-api.ts";
@@ -108,12 +108,12 @@ export async function takeInventory(client: Client, nodeClient = client): Promis
  * Sends a storage RPC to the node's kubelet. Resolves with undefined while the node is still working. Rejects with a
  * StatusError if the call fails.
  */
-export async function callNode<C extends keyof StorageCalls>(
+export async function callNode<C extends CallName>(
   client: Client,
   node: string,
   call: C,
   request: RequestOf<C>,
-): Promise<ReturnType<StorageCalls[C]> | undefined> {
+): Promise<ResultOf<C> | undefined> {
   const path = `proxy/${callsPath}/${call}`;
   const response = validateCallResponse(
     call,
@@ -125,12 +125,12 @@ export async function callNode<C extends keyof StorageCalls>(
 }
 
 /** Repeats the call while the node is working. The node holds each call for a few seconds, so this does not spin. */
-export async function callNodeUntilDone<C extends keyof StorageCalls>(
+export async function callNodeUntilDone<C extends CallName>(
   client: Client,
   node: string,
   call: C,
   request: RequestOf<C>,
-): Promise<ReturnType<StorageCalls[C]>> {
+): Promise<ResultOf<C>> {
   for (;;) {
     const result = await callNode(client, node, call, request);
     if (result !== undefined) return result;

@@ -1,10 +1,9 @@
 /** The points at which replication extends local volumes. `storage/replication` implements them, and `main` connects the two. */
-import type { JsonObject } from "#lib/base/json.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Controller, Plan, View } from "#control-plane/controllers/controller.ts";
 import type { PersistentVolumeClaim, Resource } from "#control-plane/controllers/kubernetes.ts";
 import type { Volume } from "./node/volume-records.ts";
-import type { Handle, RequestOf, VolumeInfo } from "./plan/calls.ts";
+import type { CallHandlers, Handle, LocalCallHandlers, RequestOf, VolumeInfo } from "./plan/calls.ts";
 import type { Outcome } from "./plan/nodes.ts";
 
 /** Further controllers, and steps in those of local volumes. A step that returns false has requeued the key. */
@@ -22,8 +21,8 @@ export interface LeaderHooks {
 }
 
 export interface NodeHooks {
-  /** Receives every storage call, and passes those that concern no copy on to `next`. */
-  handleCall(call: string, request: JsonObject, next: () => Promise<unknown>): Promise<unknown>;
+  /** Adds replication's own calls, and takes over the local ones where they concern a copy. */
+  extendCalls(local: LocalCallHandlers): CallHandlers;
   /** Resolves once this node may mount the volume. */
   beforeMount(id: string, persistentVolume: KubeObject | undefined): Promise<void>;
   onMountChange(id: string): void;

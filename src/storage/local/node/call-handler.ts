@@ -8,8 +8,8 @@ import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import type { Clock } from "#lib/base/ports.ts";
-import { accessModesSchema, isVolumeId } from "../plan/calls.ts";
-import type { CallResponse, NewVolume, Placement } from "../plan/calls.ts";
+import { storageCalls } from "../plan/calls.ts";
+import type { CallHandlers, CallName, CallResponse, LocalCallHandlers, Placement } from "../plan/calls.ts";
 import { parsePlacement } from "../plan/placement.ts";
 import type { VolumeStore } from "./store.ts";
 import type { NodeHooks } from "../replication-hooks.ts";
@@ -26,15 +26,14 @@ interface Job {
 }
 
 export class StorageCallHandler {
-  readonly #store: VolumeStore;
+  readonly #handlers: Partial<CallHandlers>;
   readonly #clock: Clock;
-  readonly #replication: NodeHooks | undefined;
   /** Running operations, and failures that have been neither reported nor expired. */
   readonly #jobs = new Map<string, Job>();
 
   constructor(store: VolumeStore, clock: Clock, replication?: NodeHooks) {
-    this.#replication = replication;
-    this.#store = store;
+    const local = localHandlers(store);
+    this.#handlers = replication?.extendCalls(local) ?? local;
     this.#clock = clock;
   }
 
@@ -56,8 +55,7 @@ export class StorageCallHandler {
   }
 
   #startJob(call: string, request: JsonObject): Job {
-    const dispatch = (): Promise<unknown> => this.#dispatch(call, request);
-    const response = (this.#replication?.handleCall(call, request, dispatch) ?? dispatch()).then(
+    const response = this.#dispatch(call, request).then(
       (result = null): CallResponse<unknown> => {
         // Do not cache a success: the volume may be removed before the next call.
         job.expiresMs = 0;
@@ -73,80 +71,34 @@ export class StorageCallHandler {
     return job;
   }
 
-  #dispatch(call: string, request: JsonObject): Promise<unknown> {
-    const store = this.#store;
-    switch (call) {
-      case "room":
-        return store.capacity(parseRequestPlacement(request));
-      case "open":
-        return store.open(parseId(request), false, []);
-      case "close":
-        return store.close(parseId(request));
-      case "inspect":
-        return store.inspect(parseId(request));
-      case "inventory":
-        return store.inventory();
-      case "remove":
-        return store.remove(parseId(request), parseKeepFor(request));
-      case "untrash":
-        return store.untrash(parseId(request));
-      case "purge":
-        return store.trash.purge(parseId(request));
-      case "grow":
-        return store.grow(parseId(request), parseSize(request));
-      case "snapshot":
-        return store.snapshot({
-          id: parseId(request),
-          owner: parseOwner(request),
-          source: parseId(request, "source"),
-        });
-      case "create":
-        return store.create(parseNewVolume(request));
-      default:
-        throw new StatusError("NotFound", `unknown storage call "${call}"`);
-    }
+  #dispatch(call: string, body: JsonObject): Promise<unknown> {
+    if (!Object.hasOwn(this.#handlers, call))
+      throw new StatusError("NotFound", `unknown storage call "${call}"`);
+    const { success, output, issues } = v.safeParse(storageCalls[call as CallName].request, body);
+    if (!success) throw new StatusError("BadRequest", `${v.getDotPath(issues[0])}: ${issues[0].message}`);
+    const placed = "placement" in body && { placement: parseRequestPlacement(body) };
+    return this.#handlers[call as CallName]!({ ...output, ...placed } as never);
   }
 }
 
-export function parseNewVolume(request: JsonObject): NewVolume {
+function localHandlers(store: VolumeStore): LocalCallHandlers {
   return {
-    id: parseId(request),
-    owner: parseOwner(request),
-    accessModes: parseAccessModes(request),
-    placement: parseRequestPlacement(request),
-    sizeBytes: parseSize(request),
-    isBlock: request["isBlock"] === true,
-    ...("source" in request && { source: parseId(request, "source") }),
+    room: ({ placement }) => store.capacity(placement),
+    create: (request) => store.create(request),
+    snapshot: (request) => store.snapshot(request),
+    grow: ({ id, sizeBytes }) => store.grow(id, sizeBytes),
+    open: ({ id }) => store.open(id, false, []),
+    close: ({ id }) => store.close(id),
+    inspect: ({ id }) => store.inspect(id),
+    remove: ({ id, keepForMs }) => store.remove(id, keepForMs),
+    untrash: ({ id }) => store.untrash(id),
+    purge: ({ id }) => store.trash.purge(id),
+    inventory: () => store.inventory(),
   };
 }
 
-function parseOwner({ owner }: JsonObject): string {
-  return typeof owner === "string" ? owner : "";
-}
-
-export function parseId(request: JsonObject, field = "id"): string {
-  const id = request[field];
-  if (isVolumeId(id)) return id;
-  throw new StatusError("BadRequest", `"${field}" is not a valid volume id`);
-}
-
-function parseSize({ sizeBytes }: JsonObject): number {
-  if (typeof sizeBytes === "number" && sizeBytes > 0) return sizeBytes;
-  throw new StatusError("BadRequest", '"sizeBytes" must be a positive number');
-}
-
-function parseAccessModes({ accessModes }: JsonObject): string[] | undefined {
-  if (v.is(accessModesSchema, accessModes)) return accessModes;
-  throw new StatusError("BadRequest", '"accessModes" must be a list of strings');
-}
-
-export function parseKeepFor({ keepForMs = 0 }: JsonObject): number {
-  if (typeof keepForMs === "number" && Number.isFinite(keepForMs) && keepForMs >= 0) return keepForMs;
-  throw new StatusError("BadRequest", '"keepForMs" must be a non-negative number');
-}
-
 /** Validates the request's `placement`, which holds the parameters of a StorageClass. */
-export function parseRequestPlacement({ placement }: JsonObject): Placement {
+function parseRequestPlacement({ placement }: JsonObject): Placement {
   const entries = Object.entries(isObject(placement) ? placement : {}).filter(([, value]) => value !== 1);
   const parsed = parsePlacement(Object.fromEntries(entries.map(([key, value]) => [key, String(value)])));
   if (typeof parsed === "string") throw new StatusError("BadRequest", parsed);

@@ -5,7 +5,7 @@
  */
 import * as v from "valibot";
 import { StatusError } from "#lib/base/errors.ts";
-import type { Schema } from "#lib/base/validate.ts";
+import { isObject } from "#lib/base/json.ts";
 
 export const driverName = "local.trivet.dev";
 /** The name of the kubelet's volume plugin. */
@@ -53,18 +53,6 @@ export type VolumeInfo = v.InferOutput<typeof volumeInfoSchema>;
 /** The access modes of a volume's PVC. A node only records them, for adoption. Releases up to 0.2.0 do not. */
 export const accessModesSchema = v.optional(v.array(v.string()));
 
-export interface NewVolume {
-  id: string;
-  /** "namespace/name" of the PVC, for display. */
-  owner: string;
-  accessModes?: string[] | undefined;
-  placement: Placement;
-  sizeBytes: number;
-  isBlock: boolean;
-  /** The id of a volume or a snapshot to copy. */
-  source?: string;
-}
-
 /** A volume or a snapshot on a node's disks. */
 const storedVolumeSchema = v.object({
   ...volumeInfoSchema.entries,
@@ -84,7 +72,7 @@ const inventorySchema = v.object({
 export type Inventory = v.InferOutput<typeof inventorySchema>;
 
 /** What a node needs to create another copy of a replicated volume. */
-export const copyTemplateSchema = v.object({
+const copyTemplateSchema = v.object({
   owner: v.string(),
   accessModes: accessModesSchema,
   sizeBytes: v.number(),
@@ -98,48 +86,79 @@ export const copyTemplateSchema = v.object({
 });
 export type CopyTemplate = v.InferOutput<typeof copyTemplateSchema>;
 
+const idSchema = v.custom<string>(isVolumeId, "not a valid volume id");
+const ownerSchema = v.fallback(v.string(), "");
+const durationSchema = v.pipe(v.number(), v.finite(), v.minValue(0));
+const byId = { id: idSchema };
+const sized = { sizeBytes: v.message(v.pipe(v.number(), v.gtValue(0)), "must be a positive number") };
+/** The node checks the fields as it would the parameters of a StorageClass. */
+const placed = { placement: v.custom<Placement>(isObject) };
+
 /** Releases up to 0.2.0 respond to these with NotFound. */
-interface ReplicationCalls {
+const replicationCalls = {
   /** Fails with the reason if the node cannot store copies. */
-  prepareReplication(request: Record<string, never>): { failureDomain: string };
+  prepareReplication: defineCall({}, v.object({ failureDomain: v.string() })),
   /** Returns the volume's size. Fails with the reason if it cannot become a copy. Pods may be using it. */
-  checkReplicable(request: { id: string }): number;
+  checkReplicable: defineCall(byId, v.number()),
   /** Makes a local volume the first copy, unless it is a copy already. */
-  replicate(request: { id: string; epoch: number }): null;
+  replicate: defineCall({ ...byId, epoch: v.pipe(v.number(), v.minValue(1)) }, v.null()),
   /** Makes the only current copy a local volume again. */
-  unreplicate(request: { id: string }): null;
-  describeCopy(request: { id: string }): CopyTemplate;
-  createCopy(request: { id: string; placement: Placement; template: CopyTemplate }): null;
+  unreplicate: defineCall(byId, v.null()),
+  describeCopy: defineCall(byId, copyTemplateSchema),
+  createCopy: defineCall({ ...byId, ...placed, template: copyTemplateSchema }, v.null()),
   /** Removes a stale copy, but never a local volume. */
-  removeCopy(request: { id: string }): null;
+  removeCopy: defineCall(byId, v.null()),
   /** Returns whether the node may still have the volume mounted over NFS. */
-  hasSharedMount(request: { id: string }): boolean;
-}
+  hasSharedMount: defineCall(byId, v.boolean()),
+};
 
 /** All calls are idempotent. */
-export interface StorageCalls extends ReplicationCalls {
+export const storageCalls = {
+  ...replicationCalls,
   /**
    * Returns the available capacity in bytes, like CSI's GetCapacity. Fails if the node does not support the placement.
    */
-  room(request: { placement: Placement }): number;
-  create(request: NewVolume): VolumeInfo;
-  snapshot(request: { id: string; owner: string; source: string }): VolumeInfo;
-  grow(request: { id: string; sizeBytes: number }): VolumeInfo;
+  room: defineCall(placed, v.number()),
+  create: defineCall(
+    {
+      ...byId,
+      ...placed,
+      ...sized,
+      /** "namespace/name" of the PVC, for display. */
+      owner: ownerSchema,
+      accessModes: accessModesSchema,
+      isBlock: v.fallback(v.boolean(), false),
+      /** The id of a volume or a snapshot to copy. */
+      source: v.exactOptional(idSchema),
+    },
+    volumeInfoSchema,
+  ),
+  snapshot: defineCall({ ...byId, owner: ownerSchema, source: idSchema }, volumeInfoSchema),
+  grow: defineCall({ ...byId, ...sized }, volumeInfoSchema),
   /** Mounts a volume that no PersistentVolume refers to yet, for a migration. Returns its directory on the node. */
-  open(request: { id: string }): string;
-  close(request: { id: string }): null;
-  inspect(request: { id: string }): VolumeInfo | null;
+  open: defineCall(byId, v.pipe(v.string(), v.startsWith("/"))),
+  close: defineCall(byId, v.null()),
+  inspect: defineCall(byId, v.nullable(volumeInfoSchema)),
   /** A positive `keepForMs` moves the volume to the trash instead. Releases up to 0.2.0 ignore that field. */
-  remove(request: { id: string; keepForMs?: number }): null;
+  remove: defineCall({ ...byId, keepForMs: v.optional(durationSchema) }, v.null()),
   /** Takes a volume out of the trash, if it is there. Releases up to 0.2.0 respond with NotFound. */
-  untrash(request: { id: string }): null;
+  untrash: defineCall(byId, v.null()),
   /** Removes a volume only if it is in the trash. */
-  purge(request: { id: string }): null;
+  purge: defineCall(byId, v.null()),
   /** Releases up to 0.2.0 respond with NotFound. */
-  inventory(request: Record<string, never>): Inventory;
-}
+  inventory: defineCall({}, inventorySchema),
+};
 
-export type RequestOf<C extends keyof StorageCalls> = Parameters<StorageCalls[C]>[0];
+export type CallName = keyof typeof storageCalls;
+export type RequestOf<C extends CallName> = v.InferOutput<(typeof storageCalls)[C]["request"]>;
+export type ResultOf<C extends CallName> = v.InferOutput<(typeof storageCalls)[C]["result"]>;
+export type NewVolume = RequestOf<"create">;
+export type CallHandlers = { [C in CallName]: (request: RequestOf<C>) => Promise<ResultOf<C> | void> };
+export type LocalCallHandlers = Omit<CallHandlers, keyof typeof replicationCalls>;
+
+function defineCall<F extends v.ObjectEntries, R extends v.GenericSchema>(fields: F, result: R) {
+  return { request: v.object(fields), result };
+}
 
 /** After "working", the caller repeats the call. "failed" guarantees that no partially created volume remains. */
 export type CallResponse<T> =
@@ -147,39 +166,17 @@ export type CallResponse<T> =
   | { state: "working" }
   | { state: "failed"; message: string };
 
-const resultSchemas: { [C in keyof StorageCalls]: Schema<ReturnType<StorageCalls[C]>> } = {
-  room: v.number(),
-  create: volumeInfoSchema,
-  snapshot: volumeInfoSchema,
-  grow: volumeInfoSchema,
-  open: v.pipe(v.string(), v.startsWith("/")),
-  close: v.null(),
-  inspect: v.nullable(volumeInfoSchema),
-  remove: v.null(),
-  untrash: v.null(),
-  purge: v.null(),
-  inventory: inventorySchema,
-  prepareReplication: v.object({ failureDomain: v.string() }),
-  checkReplicable: v.number(),
-  replicate: v.null(),
-  unreplicate: v.null(),
-  describeCopy: copyTemplateSchema,
-  createCopy: v.null(),
-  removeCopy: v.null(),
-  hasSharedMount: v.boolean(),
-};
-
 /** Throws ServiceUnavailable for an invalid response, because the outcome of the call is then unknown. */
-export function validateCallResponse<C extends keyof StorageCalls>(
+export function validateCallResponse<C extends CallName>(
   call: C,
   response: unknown,
-): CallResponse<ReturnType<StorageCalls[C]>> {
+): CallResponse<ResultOf<C>> {
   const schema = v.variant("state", [
-    v.object({ state: v.literal("done"), result: resultSchemas[call] }),
+    v.object({ state: v.literal("done"), result: storageCalls[call].result }),
     v.object({ state: v.literal("working") }),
     v.object({ state: v.literal("failed"), message: v.string() }),
   ]);
-  if (v.safeParse(schema, response).success) return response as CallResponse<ReturnType<StorageCalls[C]>>;
+  if (v.safeParse(schema, response).success) return response as CallResponse<ResultOf<C>>;
   throw new StatusError("ServiceUnavailable", `invalid response to the storage call "${call}"`);
 }
 

@@ -10,7 +10,7 @@ import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { callsPath, validateCallResponse } from "./calls.ts";
-import type { CallResponse, StorageCalls, RequestOf } from "./calls.ts";
+import type { CallResponse, CallName, ResultOf, RequestOf } from "./calls.ts";
 
 export const hostnameLabel = "kubernetes.io/hostname";
 
@@ -21,12 +21,12 @@ export const backoff = { backoffFirstMs: 500, backoffLimitMs: 120_000 };
 export type Outcome<T> = CallResponse<T> | { state: "unreachable"; message: string };
 
 /** Requeues the key if the node is still working. */
-export function* callNode<C extends keyof StorageCalls>(
+export function* callNode<C extends CallName>(
   view: View,
   name: string,
   call: C,
   request: RequestOf<C>,
-): Plan<Outcome<ReturnType<StorageCalls[C]>>> {
+): Plan<Outcome<ResultOf<C>>> {
   const node = view.get(nodes, undefined, name);
   if (!isNodeReady(node))
     return { state: "unreachable", message: `node "${name}" ${node ? "is not ready" : "does not exist"}` };
