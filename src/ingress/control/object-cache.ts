@@ -10,6 +10,7 @@ import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { Client, ResourceName, WriteOptions } from "#kube/client/types.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { nginxSettingKeys } from "../plan/settings.ts";
 import { gatewayGroup } from "../plan/gateway-api.ts";
@@ -168,10 +169,7 @@ function trimObject(object: KubeObject, keepsKey = isCachedKey): KubeObject {
     return validateGatewayObject(kind as keyof typeof gatewayKinds, object);
   if (kind === "Pod") {
     const { annotations: _annotations, ownerReferences: _owners, ...kept } = metadata;
-    const containers = (object["spec"] as PodSpec).containers.map(({ name, ports = [] }) => ({
-      name,
-      ports,
-    }));
+    const containers = [{ name: "", ports: servingPorts(object["spec"] as PodSpec) }];
     return { kind, metadata: kept, spec: { containers } };
   }
   if (kind === "Node") {

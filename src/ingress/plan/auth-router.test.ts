@@ -78,7 +78,7 @@ test("a Service in another namespace is called only if its NetworkPolicies allow
     spec: { containers },
   };
   const namespace = { kind: "Namespace", metadata: { name: "a", labels: { team: "a" } } };
-  const isCalled = (spec: object, pods = [pod]): boolean => {
+  const isCalled = (spec: object, pods: KubeObject[] = [pod]): boolean => {
     const policy = { kind: "NetworkPolicy", metadata: { namespace: "b", name: "p" }, spec };
     return authOutcome("http://sso.b.svc/", app("b/sso", ["s/"]), [namespace, policy, ...pods]) !== "503";
   };
@@ -107,6 +107,8 @@ test("a Service in another namespace is called only if its NetworkPolicies allow
     allowing,
   );
   assert.equal(isCalled(unrelated, []), false);
+  const initContainers = [{ ...containers[0], restartPolicy: "Always" }];
+  assert.equal(isCalled(to({ port: "web" }), [{ ...pod, spec: { containers: [], initContainers } }]), true);
 });
 
 test("the bounded matcher agrees with JavaScript's, and gives up instead of hanging", () => {

@@ -5,6 +5,7 @@
  */
 import type { NetworkPolicyPeer, NetworkPolicyPort } from "#kube/kinds/types/networking-v1.d.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
+import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { isEmptySelector, matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { Labels } from "#kube/kinds/label-selector.ts";
@@ -87,10 +88,8 @@ function coversPort(
 ): boolean {
   if (protocol !== "TCP") return false;
   if (typeof port !== "string") return port === undefined || (port <= number && number <= (endPort ?? port));
-  return (pod?.spec?.containers ?? []).some(({ ports = [] }) =>
-    ports.some(
-      (each) => each.name === port && each.containerPort === number && (each.protocol ?? "TCP") === "TCP",
-    ),
+  return servingPorts(pod?.spec ?? { containers: [] }).some(
+    (each) => each.name === port && each.containerPort === number && (each.protocol ?? "TCP") === "TCP",
   );
 }
 
