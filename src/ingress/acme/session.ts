@@ -46,8 +46,14 @@ export class AcmeSession {
     const directory = parseJson(directorySchema, requireSuccess(await this.#send("GET", url)).text, url);
     requireSuccess(await this.#send("HEAD", directory.newNonce));
     const contact = email ? [`mailto:${email}`] : [];
-    const { headers } = await this.post(directory.newAccount, { termsOfServiceAgreed: true, contact });
+    const { status, headers } = await this.post(directory.newAccount, {
+      termsOfServiceAgreed: true,
+      contact,
+    });
     this.#accountUrl = headers.location;
+    // An existing account ignores that contact (section 7.3.1). A rejected update must not prevent renewals.
+    if (status === 200 && email && headers.location)
+      await this.post(headers.location, { contact }).catch(() => undefined);
     return directory.newOrder;
   }
 
