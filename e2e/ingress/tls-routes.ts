@@ -161,6 +161,23 @@ export const tlsRouteScenarios: Scenarios = {
     await expectResponses(["/name", { serverName: "abc.test" }], ["/missing", "secure"]);
   },
 
+  async "an invalid backend's share of a TLSRoute's connections is closed"(stage) {
+    const backendRefs = [backend("own"), backend("missing")];
+    await stage.apply(
+      ...service("own", [await startTlsPod(stage, "own", "pass.test")]),
+      named("ConfigMap", "ca", { data: { "ca.crt": stage.authority.certificate } }),
+      policy("own", "own", "pass.test", "ca"),
+      await stage.tlsSecret("tls", "end.test"),
+      gateway("gw", {
+        passing: tlsPassthrough("pass.test"),
+        ending: { ...https("end.test", "tls"), protocol: "TLS" },
+      }),
+      route("half", [{ backendRefs }], { kind: "TLSRoute", hostnames: ["pass.test", "end.test"] }),
+    );
+    for (const url of ["https://pass.test/", "https://end.test/"])
+      for (const expected of ["own", 0, "own", 0]) await expectResponses([url, expected]);
+  },
+
   async "a BackendTLSPolicy trusts an intermediate CA, but not a leaf that acts as a CA"(stage) {
     const cases = (await chainCases()).filter(({ title }) =>
       /intermediate in|self-signed|corrupt block before|acting as/.test(title),

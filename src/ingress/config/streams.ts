@@ -57,17 +57,23 @@ function dispatchByServerName({ port, streams, httpsHostnames }: Port, listen: L
       ),
     ),
     block("server", listen, "ssl_preread on", "proxy_protocol on", `proxy_pass $trivet_socket_${port}`),
-    validStreams.map((stream) =>
-      streamServer(stream, `stream-${port}-${stream.id}`, socketOf(port, stream.id)),
-    ),
+    validStreams.map((stream) => streamServer(stream, port, stream.id)),
+    validStreams.some(({ closedWeight }) => closedWeight) &&
+      block("server", `listen ${socketOf(port, "closed")}`, 'return ""'),
   ];
 }
 
-function streamServer({ endpoints, certificate, tls }: Stream, name: string, socket: string): Lines {
+function streamServer(
+  { endpoints, closedWeight, certificate, tls }: Stream,
+  from: number,
+  id: string,
+): Lines {
+  const [name, socket] = [`stream-${from}-${id}`, socketOf(from, id)];
   if (endpoints.length === 0) return [block("server", `listen ${socket} proxy_protocol`, 'return ""')];
   const servers = endpoints.map(
     ({ ip, port, weight }) => `server ${ip.includes(":") ? `[${ip}]` : ip}:${port} weight=${weight}`,
   );
+  if (closedWeight) servers.push(`server ${socketOf(from, "closed")} weight=${closedWeight} max_fails=0`);
   return [
     block(`upstream ${name}`, servers),
     block(
@@ -76,6 +82,8 @@ function streamServer({ endpoints, certificate, tls }: Stream, name: string, soc
       certificate && [`ssl_certificate files/${certificate}`, `ssl_certificate_key files/${certificate}`],
       tls && [
         "proxy_ssl on",
+        // nginx would retry a closed connection as a failed handshake.
+        closedWeight !== undefined && "proxy_next_upstream off",
         "proxy_ssl_protocols TLSv1.2 TLSv1.3",
         backendTlsDirectives({ isHttp2: false, tls }),
       ],

@@ -70,6 +70,8 @@ export interface Stream {
   hostname: string;
   /** If there are no endpoints, the connection is closed. */
   endpoints: (Endpoint & { weight: number })[];
+  /** The weight of the backends that are invalid or have no endpoints. Their connections are closed. */
+  closedWeight?: number;
   /** The name of a file with the chain and key. If set, the proxy terminates TLS. */
   certificate?: string;
   /** If set, the proxy re-encrypts the connection to the backend. */

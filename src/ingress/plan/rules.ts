@@ -5,6 +5,7 @@
  */
 import { equalJson } from "#lib/base/json.ts";
 import { parseDuration } from "#kube/kinds/time.ts";
+import { sumOf } from "./budgets.ts";
 import { translateFilter, hasUnknownFilter } from "./filters.ts";
 import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } from "./gateway-api.ts";
 import { matchesOf } from "./matches.ts";
@@ -31,7 +32,7 @@ export interface CompiledRoute {
   usesHttp2: boolean;
 }
 
-type StreamUpstream = Pick<Stream, "endpoints" | "tls">;
+type StreamUpstream = Pick<Stream, "endpoints" | "closedWeight" | "tls">;
 
 const emptyUpstream: StreamUpstream = { endpoints: [] };
 
@@ -113,24 +114,26 @@ class BackendResolver {
   }
 
   streamUpstreamOf(rules: RouteRule[], isTerminated: boolean): StreamUpstream {
-    const upstreams = rules
-      .flatMap(({ backendRefs = [] }) => backendRefs)
-      .flatMap((reference) => {
-        const serviceKey = this.#resolveService(reference);
-        if (serviceKey === undefined) return [];
-        const servicePort = { serviceKey, port: reference.port ?? 0 };
-        const endpoints = this.#unlessProblem(this.#query("stream", servicePort));
-        const backendTls = isTerminated
-          ? this.#unlessProblem(this.#query("streamTls", { ...servicePort, gatewayKey: this.#gatewayKey }))
-          : {};
-        if (!endpoints || !backendTls || reference.weight === 0) return [];
-        const weight = Math.ceil((100 * reference.weight) / endpoints.length);
-        return { tls: backendTls.tls, endpoints: endpoints.map((each) => ({ ...each, weight })) };
-      });
+    const references = rules.flatMap(({ backendRefs = [] }) => backendRefs);
+    let closedWeight = 100 * sumOf(references, ({ weight }) => weight);
+    const upstreams = references.flatMap((reference) => {
+      const serviceKey = this.#resolveService(reference);
+      if (serviceKey === undefined) return [];
+      const servicePort = { serviceKey, port: reference.port ?? 0 };
+      const endpoints = this.#unlessProblem(this.#query("stream", servicePort));
+      const backendTls = isTerminated
+        ? this.#unlessProblem(this.#query("streamTls", { ...servicePort, gatewayKey: this.#gatewayKey }))
+        : {};
+      if (!endpoints || !backendTls || reference.weight === 0) return [];
+      if (endpoints.length > 0) closedWeight -= 100 * reference.weight;
+      const weight = Math.ceil((100 * reference.weight) / endpoints.length);
+      return { tls: backendTls.tls, endpoints: endpoints.map((each) => ({ ...each, weight })) };
+    });
     // nginx uses the same TLS settings for all endpoints of a stream.
     const tls = upstreams[0]?.tls;
+    const options = { ...(tls && { tls }), ...(closedWeight > 0 && { closedWeight }) };
     if (upstreams.every((each) => equalJson(each.tls, tls)))
-      return { endpoints: upstreams.flatMap(({ endpoints }) => endpoints), ...(tls && { tls }) };
+      return { endpoints: upstreams.flatMap(({ endpoints }) => endpoints), ...options };
     this.#unlessProblem(
       new Problem("UnsupportedValue", "backends whose BackendTLSPolicies differ are not implemented"),
     );
