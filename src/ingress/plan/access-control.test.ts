@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ignoreAnnotation } from "../names.ts";
+import type { Candidate } from "./model.ts";
 import { originsRegex } from "./patterns.ts";
 import { planOf } from "./plan.test-support.ts";
 import { app, outcomeOf, readySlice } from "./requests.test-support.ts";
@@ -103,6 +104,39 @@ test("the host owner's server-snippet applies to all Ingresses, and any other on
   };
   assert.deepEqual(outcomes("a/guard", "deny all;"), ["403", "403", "a/app"]);
   assert.deepEqual(outcomes("b/guard", "auth_request /x;"), ["a/app", "503", "a/app"]);
+});
+
+test("requests for a host with a server-snippet do not fall through to wildcards", () => {
+  const annotations = { "server-snippet": "location /admin { deny all; }", "server-alias": "alias.test" };
+  const guard = app("a/guard", ["h.test/api"], annotations);
+  for (const rule of ["*.test/", "/"]) {
+    const result = planOf(...guard, ...app("a/all", [rule]));
+    assert.deepEqual(
+      ["h.test/admin", "alias.test/admin", "h.test/", "other.test/admin"].map((url) =>
+        outcomeOf(result, url),
+      ),
+      ["403", "403", "404", "a/all"],
+    );
+  }
+  const defaultBackend = { service: { name: "rest", port: { number: 80 } } };
+  assert.equal(
+    outcomeOf(planOf(...guard, ...app("b/rest", ["h.test/b"], {}, { defaultBackend })), "h.test/"),
+    "b/rest",
+  );
+  const guest = app("b/guest", ["h.test/b"], annotations);
+  assert.equal(outcomeOf(planOf(...app("a/all", ["h.test/a", "/"]), ...guest), "h.test/admin"), "a/all");
+});
+
+test("a header that a server-snippet clears reaches no other Ingress of the host", () => {
+  const guard = app("a/guard", ["h/"], { "server-snippet": "more_clear_input_headers X-User;" });
+  const filtersWith = (annotations: Record<string, string>) => {
+    const { table, closed } = planOf(...guard, ...app("a/sibling", ["h/sibling"], annotations));
+    assert.equal(closed.size, 0);
+    return (JSON.parse(table.get("site 443 h")!) as Candidate[])[0]!.rule.targets[0]!.filters;
+  };
+  for (const annotations of [{}, { "ssl-passthrough": "true" }])
+    assert.partialDeepStrictEqual(filtersWith(annotations), [{ remove: ["x-user"] }]);
+  assert.partialDeepStrictEqual(filtersWith({ "auth-url": "http://web.a.svc/" }), [{ headers: ["x-user"] }]);
 });
 
 test("neither an alias nor an invalid path regex bypasses access control", () => {

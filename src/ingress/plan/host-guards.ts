@@ -5,13 +5,18 @@
 import { sumOf } from "./budgets.ts";
 import type { Draft } from "./draft.ts";
 import type { Filter } from "./model.ts";
-import type { Entry } from "./sites.ts";
+import { restrictsAccess } from "./sites.ts";
+import type { Entry, Protection } from "./sites.ts";
 import { keyOf, namespaceOf, Problem } from "./view.ts";
 
 interface Guards {
   bytes: number;
   /** Builds the filters. Call this only after `bytes` has been counted against the routing table's size limits. */
   filters(): Filter[];
+  /** False if requests only lose headers. */
+  restrictsAccess: boolean;
+  /** Adds the headers that are stripped on the whole host to an entry's own protection. */
+  extend(own: Protection | undefined): Protection | undefined;
 }
 
 const jsonCache = new WeakMap<Filter[], string>();
@@ -47,9 +52,17 @@ export class HostGuards {
       const distinct = new Map(
         applicable.map(({ guards }) => [jsonCache.getOrInsertComputed(guards, JSON.stringify), guards]),
       );
+      const headers = new Set(applicable.flatMap(({ strippedHeaders }) => strippedHeaders));
+      const extended = new Map<Protection | undefined, Protection>();
+      const withHeaders = (own: Protection | undefined): Protection => {
+        const strippedHeaders = [...headers.union(new Set(own?.strippedHeaders))];
+        return { isClosed: false, guards: [], ...own, strippedHeaders };
+      };
       return {
         bytes: sumOf(distinct.keys(), ({ length }) => length),
         filters: () => [...distinct.values()].flat(),
+        restrictsAccess: applicable.some(restrictsAccess),
+        extend: (own) => (headers.size === 0 ? own : extended.getOrInsertComputed(own, withHeaders)),
       };
     });
   }

@@ -16,17 +16,18 @@ const redundantAuthSnippet =
   /^(proxy_set_header\s+X-Forwarded-(Host\s+\$(http_)?host|Method\s+\$request_method)\s*;\s*)+$/i;
 
 /**
- * Guards are filters that can deny a request. `guards` apply to the Ingress's own paths, and `hostGuards` to all paths
+ * Guards are filters that can deny a request. `guards` apply to the Ingress's own paths, and `hostWide` to all paths
  * of its hosts. Errors are recorded in `annotations`.
  */
 export function accessControlOf(
   annotations: Annotations,
   namespace: string,
-): Omit<Protection, "isClosed"> & { hostGuards: Filter[] } {
+): Omit<Protection, "isClosed"> & { hostWide: Pick<Protection, "guards" | "strippedHeaders"> } {
   const [pathSnippets, hostSnippets] = [
     snippetsOf(annotations, locationSnippets),
     snippetsOf(annotations, serverSnippets),
   ];
+  const headersOf = (snippets: Snippet[]): string[] => snippets.flatMap((each) => [...each.strippedHeaders]);
   const admission = admissionOf(annotations, namespace);
   return {
     ...admission,
@@ -35,10 +36,11 @@ export function accessControlOf(
       ...admission.guards,
       ...pathSnippets.flatMap(({ guards }) => guards),
     ],
-    hostGuards: hostSnippets.flatMap(({ guards }) => guards),
-    strippedHeaders: [...pathSnippets, ...hostSnippets].flatMap(({ strippedHeaders }) => [
-      ...strippedHeaders,
-    ]),
+    strippedHeaders: headersOf([...pathSnippets, ...hostSnippets]),
+    hostWide: {
+      guards: hostSnippets.flatMap(({ guards }) => guards),
+      strippedHeaders: headersOf(hostSnippets),
+    },
   };
 }
 

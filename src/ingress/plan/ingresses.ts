@@ -17,6 +17,7 @@ import type { Candidate } from "./model.ts";
 import { routeSubjectOf } from "./owners.ts";
 import { anyHostname, coveringHostnames } from "./patterns.ts";
 import { closedProtection, restrictsAccess } from "./sites.ts";
+import type { Entry } from "./sites.ts";
 import type { Status } from "./status.ts";
 import { fixedResponseTarget } from "./targets.ts";
 import { isProblem, namespaceOf, Problem } from "./view.ts";
@@ -34,11 +35,6 @@ const defaultCertificate = "*/certificate";
  * served at all.
  */
 const oversizedHostsMax = 16;
-const unavailable: Candidate = {
-  path: { type: "prefix", value: "" },
-  isFallback: true,
-  rule: { targets: [fixedResponseTarget(1, 503)] },
-};
 const certifiedNames = new WeakMap<KeyPair, Set<string>>();
 
 /** Charges the Ingresses to their budgets and claims their hostnames. Call this before Gateways are evaluated. */
@@ -98,6 +94,7 @@ export function serveIngresses(
       if (hostProtection) draft.protectHost(host, hostProtection);
       if (host !== anyHostname && options.aliases.length > 0) draft.addAliases(object, host, options.aliases);
     }
+  for (const ingress of mains) if (restrictsAccess(ingress.hostProtection)) stopFallThrough(draft, ingress);
   for (const ingress of oversized) if (!ingress.options.canary) closeOversized(draft, ingress);
   const [plain, secure] = [[httpPort], [httpPort, httpsPort]].map((ports) =>
     statusForPorts(addresses, ports),
@@ -129,14 +126,10 @@ function closeOversized(
   { object, hosts, options, protection, hostProtection }: ParsedIngress,
 ): void {
   const failClosed = { object, ...closedProtection };
-  const isRestricted = restrictsAccess(protection) || hostProtection !== undefined;
+  const isRestricted = restrictsAccess(protection) || restrictsAccess(hostProtection);
   const all = [...hosts, ...options.aliases];
   const answered = all.filter((each) => each !== anyHostname).slice(0, oversizedHostsMax);
-  for (const host of answered) {
-    const candidate = { ...unavailable, ...(host.startsWith("*") && { isOneLabel: true as const }) };
-    for (const port of [httpPort, httpsPort])
-      draft.addEntry(port, host, { candidate, source: { object, owner: object }, protection: failClosed });
-  }
+  for (const host of answered) addFallback(draft, object, host, { protection: failClosed });
   if (!isRestricted) return;
   // Requests for a host without a 503 entry fall through to its wildcards, so close those as well.
   for (const host of new Set(
@@ -145,10 +138,31 @@ function closeOversized(
     draft.protectHost(host, failClosed);
 }
 
+/** Keeps a guarded host's unmatched requests from wildcard routes, which lack its guards. Any default backend wins. */
+function stopFallThrough(draft: Draft, { object, hosts, options }: ParsedIngress): void {
+  if (hosts.every((host) => host === anyHostname)) return;
+  for (const host of [...hosts, ...options.aliases])
+    if (draft.owners.isOwner(object, host)) addFallback(draft, object, host, { distance: 1 });
+}
+
+/** Answers a host's unmatched requests with 404, unless access control answers them first. */
+function addFallback(draft: Draft, object: Ingress, host: string, entry: Partial<Entry>): void {
+  const candidate: Candidate = {
+    path: { type: "prefix", value: "" },
+    isFallback: true,
+    rule: { targets: [fixedResponseTarget(1, 404)] },
+    ...(host.startsWith("*") && { isOneLabel: true }),
+  };
+  for (const port of [httpPort, httpsPort])
+    draft.addEntry(port, host, { ...entry, candidate, source: { object, owner: object } });
+}
+
 /** Returns the hosts that are meant to have TLS, whether or not their certificate can be used. */
 function serveCertificates(draft: Draft, { object, options }: ParsedIngress): string[] {
   const { tls = [], rules = [] } = object.spec ?? {};
-  const ruleHosts = [...new Set([...rules.flatMap(({ host }) => host || []), ...options.aliases])];
+  // The certificate for "*" is the default certificate, which has its own owner.
+  const aliases = options.aliases.filter((each) => each !== anyHostname);
+  const ruleHosts = [...new Set([...rules.flatMap(({ host }) => host || []), ...aliases])];
   const wildcardCache = new Map<string, string[]>();
   const isCovered = (host: string, names: Set<string>): boolean =>
     names.has(host) ||

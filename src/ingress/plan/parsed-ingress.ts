@@ -47,7 +47,7 @@ function parse(object: Ingress, hasNginxRules: boolean): ParsedIngress {
   const annotations = new Annotations(object);
   if (!hasNginxRules) for (const name of relaxingAnnotations) annotations.ignore(name, requiresNginxRules);
   const options = parseIngressOptions(annotations, keyOf(object));
-  const { hostGuards, ...access } = accessControlOf(annotations, namespaceOf(object));
+  const { hostWide, ...access } = accessControlOf(annotations, namespaceOf(object));
   annotations.rejectUnread();
   const protection = { ...access, isClosed: annotations.unenforceable.size > 0 };
   const rules = object.spec?.rules?.length ? object.spec.rules : [{}];
@@ -58,14 +58,15 @@ function parse(object: Ingress, hasNginxRules: boolean): ParsedIngress {
     object,
     annotations,
     options,
-    protection: restrictsAccess(protection) || access.strippedHeaders.length > 0 ? protection : undefined,
-    hostProtection:
-      closesHosts || hostGuards.length > 0
-        ? { object, isClosed: closesHosts, guards: hostGuards }
-        : undefined,
+    protection: unlessEmpty(protection),
+    hostProtection: unlessEmpty({ object, isClosed: closesHosts, ...hostWide }),
     hosts,
     bytes: estimateBytes(object, options, hosts) + (hosts.length + options.aliases.length) * sizeOf(access),
   };
+}
+
+function unlessEmpty<T extends Protection>(protection: T): T | undefined {
+  return restrictsAccess(protection) || protection.strippedHeaders.length > 0 ? protection : undefined;
 }
 
 function estimateBytes({ spec }: Ingress, options: IngressOptions, hosts: string[]): number {

@@ -19,7 +19,7 @@ export function planOf(...objects: KubeObject[]): Plan {
   return planAfter(undefined, ...objects);
 }
 
-/** Objects are listed in the order given. Every slice belongs to every Service. */
+/** Objects are listed in the order given. Every slice belongs to every Service, and a `tls.crt` lists hostnames. */
 export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects: KubeObject[]): Plan {
   const all = [
     { kind: "IngressClass", metadata: { name: "c" }, spec: { controller: controllerName } },
@@ -34,7 +34,7 @@ export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects:
     get: (kind, key) => list(kind).find((each) => keyOf(each) === key),
     dataOf: (kind, key) => view.get(kind, key)?.data,
     slicesOf: () => list("EndpointSlice"),
-    keyPairOf: () => ({ chain: "chain", key: "key", hostnames: [] }),
+    keyPairOf: ({ data }) => ({ chain: "chain", key: "key", hostnames: data?.["tls.crt"]?.split(" ") ?? [] }),
     trustAnchorsIn: (text) => text || undefined,
     publicCaBundle: () => "",
     digest: (text) => hash("sha256", text).slice(0, 8),

@@ -70,7 +70,8 @@ function protect(
     return failClosed(candidate);
   };
   if (isProblem(guards)) return reject(guards);
-  const resolved = protection && resolver.resolve(source.object, protection, entry.aliasOf ?? site.hostname);
+  const whole = guards?.extend(protection) ?? protection;
+  const resolved = whole && resolver.resolve(source.object, whole, entry.aliasOf ?? site.hostname);
   if (isProblem(resolved)) return reject(resolved);
   const bytes = (guards?.bytes ?? 0) + (resolved?.text.length ?? 0);
   const overBudget = draft.budgets.charge(source.object, bytes * candidate.rule.targets.length);
@@ -146,8 +147,9 @@ function closeBypassingStreams(draft: Draft, hostGuards: HostGuards): void {
   const restricted = new Set<string>();
   for (const { port, hostname, entries } of draft.sites.values())
     for (const entry of port === httpsPort ? entries : []) {
-      if (!entry.source || !(restrictsAccess(entry.protection) || hostGuards.forEntry(hostname, entry)))
-        continue;
+      const guards = hostGuards.forEntry(hostname, entry);
+      const isRestricted = restrictsAccess(entry.protection) || isProblem(guards) || guards?.restrictsAccess;
+      if (!entry.source || !isRestricted) continue;
       restricted.add(`${namespaceOf(entry.source.object)} ${hostname}`);
       // This excludes the hostname from wildcard streams.
       draft.open(port, true).httpsHostnames.push(hostname);

@@ -23,6 +23,7 @@ import { routeQueries } from "./route-queries.ts";
 import type { RouteQuery } from "./route-queries.ts";
 import { compileRoute } from "./rules.ts";
 import type { CompiledRoute } from "./rules.ts";
+import { closedProtection } from "./sites.ts";
 import { conditionTrue, conditionTrueUnless } from "./status.ts";
 import type { Report } from "./status.ts";
 import { isProblem, keyOf, namespaceOf, oldestFirst, Problem } from "./view.ts";
@@ -78,8 +79,7 @@ export function attachRoutes(
     draft.reports.push(report);
     // No warning is added, because the route's conditions already cause an event.
     if (rejection) draft.closed.set(route, new Set([rejection.message]));
-    for (const hostname of unguarded)
-      draft.protectHost(hostname, { object: route, isClosed: true, guards: [] });
+    for (const hostname of unguarded) draft.protectHost(hostname, { object: route, ...closedProtection });
     for (const attachment of attachments) {
       const gateway = gateways.get(attachment.gatewayKey)!;
       const listener = gateway.listeners[attachment.listenerIndex]!;

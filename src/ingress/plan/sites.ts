@@ -67,7 +67,7 @@ export interface AuthRequest extends Omit<ExternalAuth, "backend" | "transport">
  * Access control for all paths that the object's namespace has on a hostname. If that namespace owns the hostname, the
  * protection applies to every namespace.
  */
-export interface HostProtection extends Pick<Protection, "isClosed" | "guards"> {
+export interface HostProtection extends Pick<Protection, "isClosed" | "guards" | "strippedHeaders"> {
   object: KubeObject;
 }
 

@@ -57,6 +57,13 @@ test("an edit cannot take over a host, alias or wildcard, and a host is released
   assert.equal(outcomeOf(afterSteps(hostless, [...app("a/old", ["/"]), ...hostless]), "h/"), "b/shop");
 });
 
+test('the alias "*" does not replace the default certificate', () => {
+  const owner = app("b/default", ["/"], {}, { tls: [{ secretName: "tls" }] });
+  const aliased = app("a/old", ["h/"], { "server-alias": "*" }, tls("h"));
+  const secret = { ...secrets[0]!, data: { "tls.crt": "h *" } };
+  assert.match(afterSteps(owner, [...aliased, secret, ...owner]).table.get("sni 443 *")!, /b\/tls/);
+});
+
 test("names below a wildcard are served if they predate the recorded claims, or if the wildcard is shared", () => {
   const team = app("b/team", ["b.apps.test/"], {}, tls("*.apps.test"));
   const platform = (annotations = {}) => app("a/all", ["*.apps.test/"], annotations, tls("*.apps.test"));
