@@ -20,6 +20,8 @@ export interface ForwarderOptions {
   upstreams: Upstreams;
   /** Returns the servers that override `upstreams` for a name, or an empty list. */
   serversFor?: (name: string, routed?: readonly string[]) => readonly string[];
+  /** Returns false while it is unknown which names are private. Nothing is forwarded until then. */
+  isConfigured?: () => boolean;
   /** Returns true if all servers of a list are queried simultaneously. */
   isParallel?: () => boolean;
   /**
@@ -71,11 +73,12 @@ export class Forwarder {
    * that coredns-custom has selected.
    */
   async resolve(query: Query, routed?: readonly string[]): Promise<Buffer | undefined> {
+    if (this.#options.isConfigured?.() === false) return undefined;
     const { type, name } = query.question;
     const overrides = this.#options.serversFor?.(name, routed) ?? [];
     const servers = overrides.length > 0 ? overrides : await this.#upstreams();
     // Other servers may answer differently, such as those of a VPN.
-    const key = `${servers.join()} ${type} ${query.edns} ${query.dnssec} ${foldCase(query.questionBytes)}`;
+    const key = `${servers.join()} ${type} ${query.edns} ${query.dnssec} ${query.validationFlags} ${foldCase(query.questionBytes)}`;
     const nowMs = this.#options.clock.monotonicMs();
     const cached = this.#cache.get(key);
     const isHit = cached !== undefined && cached.untilMs > nowMs;

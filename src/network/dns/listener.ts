@@ -3,6 +3,7 @@
  * Nothing is sent if the handler returns undefined.
  */
 import { createSocket } from "node:dgram";
+import { once } from "node:events";
 import { createServer } from "node:net";
 import type { Socket } from "node:net";
 
@@ -43,28 +44,18 @@ export async function listen(
     else send(response);
   });
   const connections = new Set<Socket>();
-  const tcp = createServer((socket) => {
+  const tcp = createServer({ allowHalfOpen: true }, (socket) => {
     if (connections.size >= connectionsMax) return void socket.destroy();
     connections.add(socket);
     socket.once("close", () => connections.delete(socket));
     serveConnection(socket, handle);
   });
-  await new Promise<void>((resolve, reject) => {
-    udp.once("error", reject);
-    udp.bind(port, address, () => {
-      udp.off("error", reject);
-      udp.on("error", () => {});
-      resolve();
-    });
-  });
   try {
-    await new Promise<void>((resolve, reject) => {
-      tcp.once("error", reject);
-      tcp.listen(udp.address().port, address, () => {
-        tcp.off("error", reject);
-        resolve();
-      });
-    });
+    // The lookup is synchronous, so bind() emits its outcome before it returns.
+    const bound = once(udp, "listening");
+    udp.on("error", () => {}).bind(port, address);
+    await bound;
+    await once(tcp.listen(udp.address().port, address), "listening");
   } catch (error) {
     udp.close();
     throw error;
@@ -83,6 +74,11 @@ export async function listen(
 
 function serveConnection(socket: Socket, handle: MessageHandler): void {
   let received = Buffer.alloc(0);
+  let pending = 0;
+  const endIfAnswered = (): void => {
+    if (pending === 0 && socket.readableEnded) socket.end();
+  };
+  socket.on("end", endIfAnswered);
   socket.setTimeout(idleTimeoutMs, () => socket.destroy());
   socket.on("error", () => socket.destroy());
   socket.on("data", (chunk: Buffer) => {
@@ -90,11 +86,14 @@ function serveConnection(socket: Socket, handle: MessageHandler): void {
     while (received.length >= 2 && received.length >= 2 + received.readUInt16BE(0)) {
       const message = received.subarray(2, 2 + received.readUInt16BE(0));
       received = received.subarray(2 + message.length);
+      pending++;
       void Promise.resolve(handle(message, "tcp", socket.remoteAddress ?? "")).then((response) => {
         if (response === undefined || socket.writableLength > unsentBytesMax) return void socket.destroy();
         const length = Buffer.alloc(2);
         length.writeUInt16BE(response.length);
         if (socket.writable) socket.write(Buffer.concat([length, response]));
+        pending--;
+        endIfAnswered();
       });
     }
   });

@@ -26,6 +26,8 @@ export interface Query {
   edns: boolean;
   dnssec: boolean;
   recursionDesired: boolean;
+  /** The AD and CD bits, which are meant for a validating upstream server. */
+  validationFlags: number;
 }
 
 export interface Reply {
@@ -45,6 +47,8 @@ const flag = {
   truncated: 1 << 9,
   desired: 1 << 8,
   available: 1 << 7,
+  authenticData: 1 << 5,
+  checkingDisabled: 1 << 4,
 };
 const optWithDnssec = recordBytes(optRecord(true));
 const optWithoutDnssec = recordBytes(optRecord(false));
@@ -71,6 +75,7 @@ export function readQuery(bytes: Buffer): Query | { id: number; rejectWith: Rcod
     edns: body.options !== undefined,
     dnssec: body.options?.dnssec ?? false,
     recursionDesired: (flags & flag.desired) !== 0,
+    validationFlags: flags & (flag.authenticData | flag.checkingDisabled),
   };
 }
 
@@ -120,7 +125,7 @@ export function writeReply(query: Query, reply: Reply, limitBytes: number): Buff
 export function writeQuery(query: Query, id: number): Buffer {
   const options = optBytesFor(query) ?? Buffer.alloc(0);
   const packet = Buffer.concat([Buffer.alloc(headerBytes), query.questionBytes, options]);
-  [id, flag.desired, 1, 0, 0, Number(query.edns)].forEach((word, index) =>
+  [id, flag.desired | query.validationFlags, 1, 0, 0, Number(query.edns)].forEach((word, index) =>
     packet.writeUInt16BE(word, 2 * index),
   );
   return packet;

@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { connect } from "node:net";
+import { buffer } from "node:stream/consumers";
 import { after, before, test } from "node:test";
-import { decode, encode } from "dns-packet";
+import { AUTHENTIC_DATA, CHECKING_DISABLED, decode, encode, streamEncode } from "dns-packet";
 import type { Answer, DecodedPacket, Packet } from "dns-packet";
 
 import { freePort } from "#lib/testing/free-port.test-support.ts";
@@ -56,7 +57,7 @@ before(async () => {
         : question!.name === "big.example"
           ? manyAddresses.map((data) => ({ type: "A", name: question!.name, ttl: 60, data }))
           : [{ type: "A", name: question!.name, ttl: 60, data: "192.0.2.1" }];
-    const flags = (1 << 7) | (question!.name === "refused.example" ? 5 : 0);
+    const flags = query.flags! | (1 << 7) | (question!.name === "refused.example" ? 5 : 0);
     const reply = encode({ id: query.id!, type: "response", flags, questions: [question!], answers });
     return transport === "udp" && reply.length > 512 ? truncate(reply, 512) : reply;
   });
@@ -168,6 +169,19 @@ test("a TCP client that does not read its responses is disconnected", async (t) 
   socket.on("data", (chunk: Buffer) => (receivedBytes += chunk.length));
   await new Promise((resolve) => socket.on("error", resolve).on("close", resolve));
   assert.ok(receivedBytes < (queries * response.length) / 2, `received ${receivedBytes} bytes`);
+});
+
+test("a TCP client that has closed its side gets the pending response", async () => {
+  const query = streamEncode({ type: "query", questions: [{ type: "A", name: "half-closed.example" }] });
+  const received = await buffer(connect({ host: address, port }).end(query));
+  assert.equal(decode(received.subarray(2)).answers!.length, 1);
+});
+
+test("the CD and AD bits are forwarded, and an unchecked response is not reused for other clients", async () => {
+  for (const flags of [CHECKING_DISABLED, 0, AUTHENTIC_DATA]) {
+    const reply = await queryOverUdp({ flags, questions: [{ type: "A", name: "signed.example" }] });
+    assert.equal(reply.flags! & (CHECKING_DISABLED | AUTHENTIC_DATA), flags);
+  }
 });
 
 test("a truncated upstream response is fetched over TCP", async () => {

@@ -1,7 +1,4 @@
-/**
- * Watches the ConfigMaps kube-dns and coredns-custom, and reports invalid settings in events. Nothing waits for these
- * informers to sync, because the API servers of earlier releases do not let workers read the ConfigMaps.
- */
+/** Watches the ConfigMaps kube-dns and coredns-custom, and reports invalid settings in events. */
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
@@ -26,12 +23,16 @@ export interface SettingsWatchOptions {
 }
 
 const problemsShownMax = 5;
+/** The API may be down, and the API servers of earlier releases do not let workers read the ConfigMaps. */
+const readTimeoutMs = 10_000;
 
+/** `isSettled` returns true once the settings have been applied, or have taken too long to read. */
 export function watchSettings(
   { client, nodeName, clusterDomain, clock, logger }: SettingsWatchOptions,
   onSettings: (settings: DnsSettings) => void,
   onRouter: (router: Router | undefined) => void,
-): { stop(): void } {
+): { isSettled(): boolean; stop(): void } {
+  const deadlineMs = clock.monotonicMs() + readTimeoutMs;
   const informers: Informer<ConfigMap>[] = [];
   const watch = (name: string): Informer<ConfigMap> => {
     const resource = { group: "", version: "v1", plural: "configmaps" };
@@ -54,13 +55,20 @@ export function watchSettings(
     if (map !== undefined) report(map, problems);
   });
 
+  let isLoadingCustom = false;
   const custom = watch(customDnsName);
   const unsubscribe = custom.onChange(() => {
     unsubscribe();
+    isLoadingCustom = true;
     const options = { custom, settingsInformer: watch(settingsName), clusterDomain, report, onRouter };
     import("./custom/watch.ts")
       .then(({ followCustomConfig }) => followCustomConfig(options))
+      .then(() => (isLoadingCustom = false))
       .catch((error: unknown) => logger.error("failed to apply coredns-custom", { error: String(error) }));
   });
-  return { stop: () => informers.forEach((each) => each.stop()) };
+  return {
+    isSettled: () =>
+      clock.monotonicMs() >= deadlineMs || (!isLoadingCustom && informers.every(({ synced }) => synced)),
+    stop: () => informers.forEach((each) => each.stop()),
+  };
 }

@@ -108,8 +108,36 @@ test("without upstream servers, the search for a cluster name continues", async 
   assert.equal(await addressOf("web.blog.svc.cluster.local.lan"), "ENOTFOUND");
 });
 
-async function start(t: TestContext) {
+for (const late of ["kube-dns", "coredns-custom", "trivet-settings"])
+  test(`no name is forwarded while ${late} is being read`, async (t) => {
+    const [custom, last] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const { configure, addressOf } = await start(t, {
+      "coredns-custom": custom.promise,
+      [late]: last.promise,
+    });
+    const stub = await startNameServer(t, { "www.example": "192.0.2.3" });
+    configure({ "a.server": `example {\n forward . ${stub}\n}` }, "coredns-custom");
+    configure({ "coredns-custom": "on" }, "trivet-settings");
+    custom.resolve();
+    assert.equal(await addressOf("www.example"), "ESERVFAIL");
+    last.resolve();
+    await until(async () => (await addressOf("www.example")) === "192.0.2.3", "the stub domain");
+  });
+
+test("names are forwarded after all if the settings cannot be read", async (t) => {
+  const { addressOf, host } = await start(t, { "kube-dns": Promise.resolve("forbidden") });
+  assert.equal(await addressOf("www.example"), "ESERVFAIL");
+  host.aheadMs = 10_000;
+  assert.equal(await addressOf("www.example"), "192.0.2.1");
+});
+
+/** Requests for a ConfigMap in `gates` wait for its promise, and fail if that has a value. */
+async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {}) {
   const api = createFakeApi();
+  const transport: typeof api.handler = async (request) => {
+    const name = new URLSearchParams(request.query).get("fieldSelector")?.split("=")[1] ?? "";
+    return (await gates[name]) ? { status: 403, headers: {}, body: Buffer.of() } : api.handler(request);
+  };
   const put = (plural: string, namespace: string, name: string, rest: object) =>
     api.put(`/api/v1/${plural}`, `${namespace}/${name}`, { metadata: { namespace, name }, ...rest });
   put("services", "blog", "web", { spec: { clusterIP: "10.43.0.7", ports: [{ port: 80 }] } });
@@ -119,10 +147,10 @@ async function start(t: TestContext) {
     "printer.lan": "192.0.2.9",
     printer: "192.0.2.8",
   });
-  const host = { upstreams: [upstream] };
+  const host = { upstreams: [upstream], aheadMs: 0 };
   const [port, metrics] = [await freePort(), new Metrics()];
   const server = await startDns({
-    client: createClient({ transport: api.handler, userAgent: "test" }),
+    client: createClient({ transport, userAgent: "test" }),
     nodeName: "n1",
     bindAddresses: [loopback],
     port,
@@ -131,7 +159,7 @@ async function start(t: TestContext) {
     upstreams: async () => host.upstreams,
     hostSearches: () => Promise.resolve(["lan"]),
     avoids: () => false,
-    clock: systemClock,
+    clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + host.aheadMs },
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     metrics,
   });

@@ -61,6 +61,7 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
   const forwarder = new Forwarder({
     upstreams,
     serversFor: (name, routed) => serversFor(name, settings, routed),
+    isConfigured: () => settingsWatch.isSettled(),
     isParallel: () => settings.parallelUpstreams,
     ownAddresses,
     clock,
