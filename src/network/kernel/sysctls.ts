@@ -12,6 +12,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
+import { availableParallelism } from "node:os";
 import * as v from "valibot";
 
 import { hasCode } from "#lib/base/errors.ts";
@@ -61,6 +62,19 @@ export function setSysctls(families: readonly IpFamily[]): void {
   if (families.includes("IPv6")) enableIPv6Forwarding();
   for (const family of families) if (existsSync(bridged[family])) enableSysctl(bridged[family]);
   extendCloseWaitTimeout();
+  growConntrackTable();
+}
+
+/** A full table drops new connections. These are kube-proxy's sizes. They are read-only in a network namespace. */
+export function growConntrackTable(
+  directory = "/proc/sys/net/netfilter",
+  cores = availableParallelism(),
+): void {
+  const max = Math.max(32_768 * cores, 131_072);
+  for (const [name, minimum] of Object.entries({ buckets: max / 4, max })) {
+    const path = `${directory}/nf_conntrack_${name}`;
+    if (isWritable(path) && Number(read(path)) < minimum) writeFileSync(path, String(minimum));
+  }
 }
 
 /**
