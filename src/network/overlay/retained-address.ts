@@ -16,7 +16,7 @@ export async function retainAddress(address: string): Promise<void> {
   // Another machine may own the address on the next network. Unlike NDP, ARP responds for all devices of a host.
   if (!isIPv6) hideHostScopeFromArp(true);
   // A bridge without ports needs no kernel module beyond those of the pod network.
-  if (!hasDevice()) await hostRunner("ip", ["link", "add", "name", device, "type", "bridge"]);
+  if (!hasRetainingDevice()) await hostRunner("ip", ["link", "add", "name", device, "type", "bridge"]);
   setDeviceIPv6(device, isIPv6);
   await batch(hostRunner, "ip", [
     `link set dev ${device} up`,
@@ -26,10 +26,10 @@ export async function retainAddress(address: string): Promise<void> {
 
 /** Does nothing if no address is retained. */
 export async function releaseAddress(): Promise<void> {
-  if (hasDevice()) await hostRunner("ip", ["link", "del", "dev", device]);
+  if (hasRetainingDevice()) await hostRunner("ip", ["link", "del", "dev", device]);
   hideHostScopeFromArp(false);
 }
 
-function hasDevice(): boolean {
+export function hasRetainingDevice(): boolean {
   return existsSync(`/proc/sys/net/ipv4/conf/${device}`);
 }

@@ -11,7 +11,7 @@ import { tunnel } from "#network/wireguard/tunnel.ts";
 /** IFA_F_TEMPORARY, IFA_F_DADFAILED, IFA_F_DEPRECATED and IFA_F_TENTATIVE */
 const unstableFlags = 0x01 | 0x08 | 0x20 | 0x40;
 const auxiliaryDevices =
-  /^(br-[\da-f]{12}|(vir|lx[cd]|incus|mpqemu)br|podman|vboxnet|vmnet|flannel|cilium|vxlan|kube-|tun|tailscale|wg|zt)/;
+  /^(lo|br-[\da-f]{12}|(vir|lx[cd]|incus|mpqemu)br|podman|vboxnet|vmnet|flannel|cilium|vxlan|kube-|tun|tailscale|wg|zt)/;
 
 /** Prefers IPv4, with IPv6 as the other address. Falls back to placeholders on a host without a network. */
 export function defaultAddresses(): { address: string; otherAddress?: string } {
@@ -39,7 +39,7 @@ export function deviceAddresses(family: IpFamily, sameDeviceAs?: string): Device
   const isStable = family === "IPv4" ? () => true : stableIPv6Filter();
   const routed = defaultRouteDevices(family);
   return [...new Set([...preferred, ...routed, ...Object.keys(devices)])]
-    .filter((name) => !/^(lo|veth|trivet|docker|cni)/.test(name))
+    .filter((name) => !/^(veth|trivet|docker|cni)/.test(name))
     .flatMap((device) =>
       (devices[device] ?? [])
         .filter(({ address, internal }) => familyOf(address) === family && !internal && isStable(address))
@@ -65,11 +65,10 @@ export function hostAddresses(): string[] {
   return Object.values(devices).flatMap((each) => (each ?? []).map(({ address }) => address));
 }
 
+/** Selects routes by their mask or prefix length. */
 function defaultRouteDevices(family: IpFamily): string[] {
   return family === "IPv4"
-    ? readProcNetTable("route").flatMap(([device, destination]) =>
-        destination === "00000000" ? device! : [],
-      )
+    ? readProcNetTable("route").flatMap((row) => (row[7] === "00000000" ? row[0]! : []))
     : readProcNetTable("ipv6_route").flatMap((row) => (row[1] === "00" ? row.at(-1)! : []));
 }
 

@@ -10,12 +10,11 @@ import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { isOnNetwork, isPlaceholder, nextAddress, roamingAddress } from "#cluster/state/moved-address.ts";
 import type { AddressChange, DeviceAddress } from "#cluster/state/moved-address.ts";
-import { familyOf } from "#kube/kinds/ip-families.ts";
 import { exitCodes, FatalError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
-import { releaseAddress, retainAddress } from "#network/overlay/retained-address.ts";
-import { deviceAddresses, hostAddresses } from "#ops/service/host-addresses.ts";
-import { changeAddress, chooseSecondAddress } from "./node-address.ts";
+import { hasRetainingDevice, releaseAddress, retainAddress } from "#network/overlay/retained-address.ts";
+import { hostAddresses } from "#ops/service/host-addresses.ts";
+import { candidateAddresses, changeAddress, chooseSecondAddress } from "./node-address.ts";
 
 const checkIntervalMs = 5000;
 
@@ -77,7 +76,7 @@ export class AddressWatcher {
     const { previousDevice } = identity;
     const home =
       previousDevice &&
-      this.#candidates().find((each) => each.device === previousDevice && isOnNetwork(each));
+      candidateAddresses(identity).find((each) => each.device === previousDevice && isOnNetwork(each));
     if (home && home.address !== identity.address && (await this.#mayRoam()))
       return this.#move({ address: home.address, previousDevice: undefined });
     const second = chooseSecondAddress(this.#dataDir, identity);
@@ -86,7 +85,11 @@ export class AddressWatcher {
   }
 
   async #onMissing(): Promise<void> {
-    const [identity, lost, candidates] = [this.#identity, this.#lastKnown, this.#candidates()];
+    const [identity, lost, candidates] = [
+      this.#identity,
+      this.#lastKnown,
+      candidateAddresses(this.#identity),
+    ];
     const routed = candidates.filter(({ hasDefaultRoute }) => hasDefaultRoute);
     // On a connected host, an address that the user set is either behind NAT or a mistake that must not be hidden.
     if (identity.addressGiven === true)
@@ -103,16 +106,12 @@ export class AddressWatcher {
     return isPlaceholder(this.#identity.address) || (await this.#isOnlyNode?.()) === true;
   }
 
-  #candidates(): DeviceAddress[] {
-    return deviceAddresses(familyOf(this.#identity.address));
-  }
-
   #findOwn(): DeviceAddress | undefined {
-    return this.#candidates().find(({ address }) => address === this.#identity.address);
+    return candidateAddresses(this.#identity).find(({ address }) => address === this.#identity.address);
   }
 
   async #setRetaining(shouldRetain: boolean): Promise<void> {
-    if (shouldRetain === this.#isRetaining) return;
+    if (shouldRetain === this.#isRetaining && (!shouldRetain || hasRetainingDevice())) return;
     const { address } = this.#identity;
     await (shouldRetain ? retainAddress(address) : releaseAddress());
     this.#isRetaining = shouldRetain;

@@ -5,10 +5,11 @@ import type { ApiClient } from "#kube/client/types.ts";
 import { checkNotDuplicate } from "#cluster/membership/duplicate-check.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { writeIdentity } from "#cluster/state/identity.ts";
-import type { AddressChange } from "#cluster/state/moved-address.ts";
+import type { AddressChange, DeviceAddress } from "#cluster/state/moved-address.ts";
 import { nextAddress, placeholderAddresses } from "#cluster/state/moved-address.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
-import { familiesIn, familyOf, filterByFamily } from "#kube/kinds/ip-families.ts";
+import { familiesIn, familyOf, filterByFamily, splitCidrs } from "#kube/kinds/ip-families.ts";
+import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import { releaseAddress } from "#network/overlay/retained-address.ts";
@@ -38,8 +39,16 @@ export async function resolveStartupAddress(
     );
   if (hostAddresses().includes(identity.address)) return identity;
   await checkNotDuplicate(dataDir, identity, identity.address);
-  const address = nextAddress(identity, deviceAddresses(familyOf(identity.address)));
+  const address = nextAddress(identity, candidateAddresses(identity));
   return address === undefined ? identity : changeAddress(dataDir, identity, { address }, logger);
+}
+
+/** Omits the pod and Service CIDRs, unless the node is already in one. NetworkManager's hotspot uses 10.42.0.0/24. */
+export function candidateAddresses({ address, settings }: NodeIdentity): DeviceAddress[] {
+  const ranges = [settings.clusterCidr, settings.serviceCidr].flatMap(splitCidrs);
+  const isInside = (ip: string): boolean =>
+    ranges.some((each) => cidrContains(parseCidr(each)!, parseIp(ip)!));
+  return deviceAddresses(familyOf(address)).filter((each) => !isInside(each.address) || isInside(address));
 }
 
 /** Throws FatalError if a copy of this worker has taken over its Node. Must be called before the worker listens. */

@@ -7,12 +7,15 @@ import { ensureNodePki } from "#cluster/pki/pki.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
 
-export async function stoppedNode(t: {
-  after(action: () => void): void;
-}): Promise<{ dataDir: string; context: CommandContext; printed: string[] }> {
+export async function stoppedNode(
+  t: {
+    after(action: () => void): void;
+  },
+  ports = defaultPorts,
+): Promise<{ dataDir: string; context: CommandContext; printed: string[] }> {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-cli-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const node = { dataDir, name: "n1", address: "127.0.0.1", failureDomain: "", ports: defaultPorts };
+  const node = { dataDir, name: "n1", address: "127.0.0.1", failureDomain: "", ports };
   await ensureNodePki(dataDir, await createCluster(node, defaultSettings), Date.now());
   const printed: string[] = [];
   const context = {
