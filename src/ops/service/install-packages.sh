@@ -23,7 +23,8 @@ apt_get() {
 # One broken source fails the update, but the other sources may provide all the packages.
 apt_get update
 sources=$(grep -E -m 1 '^(E: |W: Failed)' "$log")
-if apt_get install -y --no-install-recommends --no-remove "$@"; then
+# dpkg would prompt about an existing configuration file, and fail with the package half installed.
+if apt_get install -y --no-install-recommends --no-remove "$@" -o Dpkg::Options::=--force-confold; then
   rm -f "$log"
   exit 0
 fi

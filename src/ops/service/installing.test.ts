@@ -6,9 +6,11 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
-import { findCniPlugins } from "#lib/host/paths.ts";
+import { findCniPlugins, findExecutable } from "#lib/host/paths.ts";
+import { needs } from "#lib/testing/needs.test-support.ts";
 import { wasInstalledByTrivet } from "./idle-containerd.ts";
 
+const skip = findExecutable("dpkg") === undefined && needs.debianPackages;
 const installer = join(import.meta.dirname, "install-packages.sh");
 
 test("the installer waits for apt's locks and passes --no-remove", (t) => {
@@ -23,7 +25,10 @@ test("the installer waits for apt's locks and passes --no-remove", (t) => {
   const [update, install] = readFileSync(join(dir, "calls"), "utf8").split("\n");
   assert.deepEqual(
     [update, install],
-    ["update", "install -y --no-install-recommends --no-remove containerd runc"],
+    [
+      "update",
+      "install -y --no-install-recommends --no-remove containerd runc -o Dpkg::Options::=--force-confold",
+    ],
   );
 
   const byTrivet = `Commandline: apt-get ${install}\nInstall: runc:amd64 (1.1), containerd:amd64 (1.6)\n\n`;
@@ -43,9 +48,26 @@ test("the installer waits for apt's locks and passes --no-remove", (t) => {
   assert.deepEqual(debEntries.map(wasInstalledByTrivet), [true, true, false, false]);
 });
 
+test("the installer keeps an existing configuration file, about which dpkg would prompt", { skip }, (t) => {
+  const { dir, run } = fakeHost(t, {
+    "package/etc/demo.conf": "packaged",
+    "root/etc/demo.conf": "edited",
+    build: `mkdir -p -m 755 package/DEBIAN root/var/lib/dpkg
+      printf 'Package: demo\\nVersion: 1\\nArchitecture: all\\n' >package/DEBIAN/control
+      echo /etc/demo.conf >package/DEBIAN/conffiles
+      dpkg-deb --build package demo.deb`,
+    "apt-get": `options=$(printf '%s\\n' "$@" | sed -n 's/^Dpkg::Options::=//p')
+      [ "$1" = update ] || dpkg --root="$PWD/root" --log=/dev/null --force-not-root,bad-path \
+        --refuse-confold,confdef,confnew $options --install demo.deb`,
+  });
+  assert.equal(run("build").status, 0);
+  assert.partialDeepStrictEqual(run(installer, "demo"), { status: 0, stderr: "" });
+  assert.match(readFileSync(join(dir, "root/etc/demo.conf"), "utf8"), /edited/);
+});
+
 test("a broken apt source is reported only if the installation fails", (t) => {
   const { run } = fakeHost(t, {
-    "apt-get": `case $* in update) echo "E: no Release file" ;; *runc) exit 0 ;; *) echo "E: Unable to locate it" ;; esac; exit 100`,
+    "apt-get": `case $* in update) echo "E: no Release file" ;; *runc*) exit 0 ;; *) echo "E: Unable to locate it" ;; esac; exit 100`,
   });
   assert.equal(run(installer, "runc").status, 0);
   const { status, stderr } = run(installer, "nftables");
