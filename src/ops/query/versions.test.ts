@@ -1,7 +1,13 @@
 import assert from "node:assert/strict";
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { Store } from "#datastore/store/store.ts";
+import { freePort } from "#lib/testing/free-port.test-support.ts";
+import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { olderRows, resolveKind, toVersions } from "./versions.ts";
+import { olderRows, readVersions, toVersions } from "./versions.ts";
 
 const object = (kind: string, manager: string, content: object): KubeObject => ({
   apiVersion: "v1",
@@ -80,8 +86,43 @@ test("the undo journal has the versions that the datastore has compacted", () =>
   assert.deepEqual(olderRows(changes, rows[1]), rows.slice(0, 1));
 });
 
-test("a kind may have its group, as in the output of kubectl and undelete", () => {
-  for (const text of ["deploy", "Deployment", "deployment.apps", "deployments.v1.apps"])
-    assert.equal(resolveKind(text), "deployment");
-  assert.equal(resolveKind("Widget.example.com"), "widget");
+test("a kind has any name that kubectl accepts, even if a CRD defines it", async (t) => {
+  const names = { kind: "Widget", plural: "widgets", shortNames: ["wd"] };
+  const historyOf = await nodeWith(t, [
+    object("CustomResourceDefinition", "m", {
+      apiVersion: "apiextensions.k8s.io/v1",
+      spec: { group: "example.com", names, versions: [] },
+    }),
+    object("Widget", "m", { apiVersion: "example.com/v1" }),
+    object("Deployment", "m", { apiVersion: "apps/v1" }),
+  ]);
+  for (const kind of ["deploy", "deployments.v1.apps", "Widget.example.com", "widgets", "wd"])
+    assert.equal((await historyOf(kind)).length, 1, kind);
 });
+
+test("of too many versions, the newest are shown", async (t) => {
+  const historyOf = await nodeWith(
+    t,
+    Array.from({ length: 1002 }, (_, count) => object("ConfigMap", "m", { data: { count } })),
+  );
+  assert.deepEqual((await historyOf("cm")).at(-1)?.changes, ["data.count: 1000 -> 1001"]);
+});
+
+async function nodeWith(t: TestContext, writes: KubeObject[]) {
+  const { dataDir, context } = await stoppedNode(t, { api: await freePort(), peer: 0, agent: 0 });
+  mkdirSync(join(dataDir, "replica"));
+  const store = new Store(join(dataDir, "replica", "state.db"));
+  for (const [index, each] of writes.entries()) {
+    const put = {
+      type: "put" as const,
+      key: `/registry/${each.kind}`,
+      value: Buffer.from(JSON.stringify(each)),
+    };
+    const transaction = { compare: [], success: [put], failure: [] };
+    store.batch(() => store.apply(index + 1, 1, { type: "transact", timeMs: 0, transaction }));
+  }
+  store.commit();
+  store.close();
+  return async (kind: string) =>
+    (await readVersions(context, dataDir, { kind, name: "a", namespace: "default" })).versions;
+}

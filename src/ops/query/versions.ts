@@ -4,9 +4,11 @@
  */
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { Author } from "#apiserver/audit/authors.ts";
-import { allKinds } from "#kube/kinds/all.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { requireNode } from "#ops/admin-client/node-access.ts";
 import { describeChanges } from "#ops/undo/object-changes.ts";
+import { Catalog } from "#ops/undo/plan/catalog.ts";
+import { crdType, typeOf } from "#ops/undo/plan/identity.ts";
 import { formatTime } from "#ops/undo/plan/moment.ts";
 import type { Change } from "#ops/undo/plan/timeline.ts";
 import { queryAuthors } from "./authors.ts";
@@ -38,25 +40,29 @@ export async function readVersions(
   dataDir: string,
   { kind, name, namespace }: { kind: string; name: string; namespace: string },
 ): Promise<{ versions: Version[]; unreachable: string[] }> {
+  requireNode(dataDir);
+  const journal = (await readNodeJournal(dataDir))?.changes ?? [];
+  const found = new Catalog([]).find(kind) ?? (await readCatalog(context, dataDir, journal)).find(kind);
+  // An unknown name is taken for a kind. The group is ignored.
+  const [kindName = ""] = (found?.type ?? kind).toLowerCase().split(".");
   const { rows } = await queryLocalState(context, dataDir, {
     sql: `SELECT revision, time, object, key FROM versions WHERE key IN (
         SELECT key FROM versions WHERE lower(kind) = ? AND name = ? AND coalesce(namespace, ?) = ?
-      ) ORDER BY key, revision`,
-    parameters: [resolveKind(kind), name, namespace, namespace],
+      ) ORDER BY key DESC, revision DESC`,
+    parameters: [kindName, name, namespace, namespace],
     rowsMax: versionsMax,
   });
-  const journal = await readNodeJournal(dataDir);
-  const changes = (journal?.changes ?? []).filter(
+  const changes = journal.filter(
     ({ identity: { kind: changedKind, metadata } }) =>
       metadata.name === name &&
       (metadata.namespace ?? namespace) === namespace &&
-      changedKind?.toLowerCase() === resolveKind(kind),
+      changedKind?.toLowerCase() === kindName,
   );
   if (rows.length === 0 && changes.length === 0)
     throw new Error(
       `no history found for ${kind} "${name}" in namespace ${namespace}: select another namespace with -n, or check the retention with "trivet undo-history"`,
     );
-  const recent = rows.map(([revision, time, object]) => ({
+  const recent = rows.toReversed().map(([revision, time, object]) => ({
     revision: Number(revision),
     time: String(time ?? ""),
     object: object === null ? undefined : (JSON.parse(String(object)) as KubeObject),
@@ -101,16 +107,12 @@ export function toVersions(rows: readonly Row[], authors: readonly Author[] = []
   }));
 }
 
-/**
- * Resolves any name that kubectl accepts to a lower-case kind. An unknown name is assumed to be a custom resource's
- * kind. The group is ignored.
- */
-export function resolveKind(text: string): string {
-  const [lowerCase = ""] = text.toLowerCase().split(".");
-  const found = allKinds.find(({ kind, plural, singular, shortNames = [] }) =>
-    [kind.toLowerCase(), plural, singular, ...shortNames].includes(lowerCase),
-  );
-  return found?.kind.toLowerCase() ?? lowerCase;
+/** Includes the CRDs that were deleted within the retained history. */
+async function readCatalog(context: OperationContext, dataDir: string, journal: Change[]): Promise<Catalog> {
+  const sql = "SELECT object FROM versions WHERE kind = 'CustomResourceDefinition' ORDER BY revision";
+  const { rows } = await queryLocalState(context, dataDir, { sql, rowsMax: Infinity });
+  const past = journal.flatMap((each) => (typeOf(each.identity) === crdType && each.before()) || []);
+  return new Catalog([...past, ...rows.map(([text]) => JSON.parse(String(text)) as KubeObject)]);
 }
 
 function lastManager({ metadata }: KubeObject): string {
