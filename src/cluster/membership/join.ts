@@ -18,7 +18,7 @@ import { validate } from "#lib/base/validate.ts";
 import { joinResponseSchema } from "./join-messages.ts";
 import type { JoinResponse, JoinRequest } from "./join-messages.ts";
 
-export interface NewNode {
+export interface NewNode extends Pick<NodeIdentity, "addressDevice" | "previousDevice"> {
   dataDir: string;
   name: string;
   address: string;
@@ -55,19 +55,7 @@ export async function createCluster(
   settings: NodeIdentity["settings"],
   initial?: NodeIdentity["initial"],
 ): Promise<NodeIdentity> {
-  const identity: NodeIdentity = {
-    format: 1,
-    name: node.name,
-    role: "control-plane",
-    address: node.address,
-    ...(node.addressGiven === true ? { addressGiven: true } : {}),
-    failureDomain: node.failureDomain,
-    ports: node.ports,
-    settings,
-    endpoints: [],
-    state: "creating",
-    ...(initial === undefined ? {} : { initial }),
-  };
+  const identity: NodeIdentity = { ...identityOf(node, settings), ...(initial && { initial }) };
   requireNoDatastore(node.dataDir);
   // Write the identity last. Without it the node does not exist, so an interrupted attempt starts over.
   writeAuthorities(node.dataDir, await createAuthorities());
@@ -111,17 +99,11 @@ export async function joinVerifiedCluster(
   const warning = clockOffsetWarning(Date.now(), admission.timeMs ?? Date.now());
   if (warning !== undefined) node.warn?.(warning);
   const identity: NodeIdentity = {
-    format: 1,
-    name: node.name,
+    ...identityOf(node, admission.settings),
     role,
     address: request.address,
     ...(device !== undefined && request.address === addresses.address && { addressDevice: device }),
-    ...(node.addressGiven === true ? { addressGiven: true } : {}),
-    failureDomain: node.failureDomain,
-    ports: node.ports,
-    settings: admission.settings,
     endpoints: [...new Set([endpoint, ...admission.endpoints])],
-    state: "creating",
     ...grantOf(admission),
   };
   if (admission.controlPlane !== undefined)
@@ -138,6 +120,24 @@ export async function joinVerifiedCluster(
     });
   writeIdentity(node.dataDir, identity);
   return identity;
+}
+
+/** Returns the identity of a control-plane node that has no peers and has not started yet. */
+export function identityOf(node: NewNode, settings: NodeIdentity["settings"]): NodeIdentity {
+  return {
+    format: 1,
+    name: node.name,
+    role: "control-plane",
+    address: node.address,
+    ...(node.addressGiven && { addressGiven: true }),
+    ...(node.addressDevice && { addressDevice: node.addressDevice }),
+    ...(node.previousDevice && { previousDevice: node.previousDevice }),
+    failureDomain: node.failureDomain,
+    ports: node.ports,
+    settings,
+    endpoints: [],
+    state: "creating",
+  };
 }
 
 function grantOf({ controlPlane, witness }: JoinResponse): Pick<NodeIdentity, "grant"> {

@@ -27,7 +27,7 @@ export interface BackupOptions {
 }
 
 /** The secrets that a backup contains. */
-export const backupSecretsSchema = v.object({
+const backupSecretsSchema = v.object({
   authorities: authoritiesSchema,
   /** The keys for encryption at rest, by ID. */
   encryptionKeys: v.exactOptional(v.record(v.string(), v.string())),
@@ -74,6 +74,11 @@ export async function copyBackup(
     }
   }
   return readToEnd(tee());
+}
+
+export function checkSecrets(secrets: unknown): BackupSecrets {
+  if (v.is(backupSecretsSchema, secrets)) return secrets;
+  throw new StatusError("BadRequest", "invalid backup: it has no keys");
 }
 
 /** Reads only the header of a backup. */

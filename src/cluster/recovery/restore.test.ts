@@ -1,9 +1,15 @@
 /** Backs up a running replica, restores the backup on other nodes, and starts the result. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { Readable } from "node:stream";
 import { after, before, test } from "node:test";
+import { writeBackup } from "#datastore/replica/backup/backup-file.ts";
+import { loadBackupHistory } from "#ops/query/history-source.ts";
+import { restoredNode } from "#ops/recovery/restore.ts";
+import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { startReplica } from "#datastore/replica/start-replica.ts";
@@ -119,6 +125,26 @@ test("clients that disconnect during a backup do not block later backups", async
     client.abort();
     await chunks.next();
   }
+});
+
+test("a restored node stays on its network device", async (t) => {
+  const { dataDir } = await stoppedNode(t);
+  const devices = { addressDevice: "eth1", previousDevice: "eth2" };
+  const node = restoredNode({ ...readIdentity(dataDir)!, ...devices }, { dataDir, start: false, timeout: 0 });
+  await prepareRestore({ node, source: streamOf(file), takeOver: false, nowMs: Date.now() });
+  commitRestore(dataDir, Date.now());
+  assert.partialDeepStrictEqual(readIdentity(dataDir), devices);
+});
+
+test("undelete rejects a backup with invalid secrets", async (t) => {
+  const { dataDir, context } = await stoppedNode(t);
+  const path = join(dataDir, "backup");
+  const { header } = await verifyBackup(streamOf(file));
+  await writeFile(path, writeBackup(header, null, Readable.from([])));
+  await assert.rejects(
+    loadBackupHistory(context, path, { dataDir }),
+    /backup: invalid backup: it has no keys/,
+  );
 });
 
 test("a new node has the cluster's keys and settings, and its datastore starts", async () => {

@@ -12,12 +12,12 @@ import type { Restored } from "#datastore/replica/backup/restore.ts";
 import { restoreReplica } from "#datastore/replica/backup/restore.ts";
 import type { BackupSecrets } from "./backup.ts";
 import { flushPathSync } from "#lib/host/flush.ts";
-import type { ClusterSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import { clusterSettingsSchema, writeIdentity } from "#cluster/state/identity.ts";
+import { identityOf } from "#cluster/membership/join.ts";
 import type { NewNode } from "#cluster/membership/join.ts";
 import { readAuthorities, writeAuthorities } from "#cluster/pki/pki.ts";
 import { requirePrimaryFamily } from "#cluster/state/ranges.ts";
-import { backupSecretsSchema } from "./backup.ts";
+import { checkSecrets } from "./backup.ts";
 
 export interface NodeRestoreOptions {
   node: NewNode;
@@ -68,7 +68,7 @@ export async function prepareRestore(restore: NodeRestoreOptions): Promise<Resto
     if (!v.is(clusterSettingsSchema, settings))
       throw new StatusError("BadRequest", "invalid backup: its cluster settings are invalid");
     requirePrimaryFamily(node.address, settings);
-    writeIdentity(directory, identityOf(node, settings));
+    writeIdentity(directory, { ...identityOf(node, settings), state: "ready" });
     return restored;
   } catch (error) {
     rmSync(directory, { recursive: true, force: true });
@@ -122,30 +122,10 @@ export function abortRestore(dataDir: string): void {
   rmSync(stagingPath(dataDir), { recursive: true, force: true });
 }
 
-function checkSecrets(secrets: unknown): BackupSecrets {
-  if (v.is(backupSecretsSchema, secrets)) return secrets;
-  throw new StatusError("BadRequest", "invalid backup: it has no keys");
-}
-
 function writeSecrets(directory: string, secrets: BackupSecrets, keepSecrets?: SaveSecrets): void {
   writeAuthorities(directory, secrets.authorities);
   readAuthorities(directory);
   keepSecrets?.(directory, secrets);
-}
-
-function identityOf(node: NewNode, settings: ClusterSettings): NodeIdentity {
-  return {
-    format: 1,
-    name: node.name,
-    role: "control-plane",
-    address: node.address,
-    ...(node.addressGiven === true ? { addressGiven: true } : {}),
-    failureDomain: node.failureDomain,
-    ports: node.ports,
-    settings,
-    endpoints: [],
-    state: "ready",
-  };
 }
 
 /** Returns the directory for the files that an operation moves aside. */

@@ -77,9 +77,12 @@ export async function verifyBackupInput(input: BackupInput): Promise<BackupSumma
   try {
     return await verifyBackup(input.read());
   } catch (error) {
-    if (error instanceof StatusError) throw new Error(`${input.name}: ${error.message}`, { cause: error });
-    throw error;
+    throw namedError(input, error);
   }
+}
+
+export function namedError({ name }: BackupInput, error: unknown): unknown {
+  return error instanceof StatusError ? new Error(`${name}: ${error.message}`, { cause: error }) : error;
 }
 
 /** Writes to FILE.partial and then renames it, so that `file` is always a complete backup. */

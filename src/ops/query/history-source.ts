@@ -3,18 +3,16 @@
  * from a backup.
  */
 import { statSync } from "node:fs";
-import { StatusError } from "#lib/base/errors.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
-import type { BackupSecrets } from "#cluster/recovery/backup.ts";
-import { readBackupValues } from "#cluster/recovery/backup.ts";
+import { checkSecrets, readBackupValues } from "#cluster/recovery/backup.ts";
 import { withDecrypt } from "#apiserver/encryption/offline.ts";
 import type { Journal } from "#ops/undo/journal/read.ts";
 import { parseObject } from "#ops/undo/journal/event-filter.ts";
 import { isTracked } from "#ops/undo/plan/tracked.ts";
 import type { HistorySource } from "#ops/undo/plan-inputs.ts";
 import type { BackupInput, PassphraseFlags } from "#ops/backup/backup-file.ts";
-import { fileInput } from "#ops/backup/backup-file.ts";
+import { fileInput, namedError } from "#ops/backup/backup-file.ts";
 import { readNodeJournal } from "./decryption-keys.ts";
 import { callManagement, isUnknownRoute } from "#ops/admin-client/management-client.ts";
 import { withNamedBackup } from "#ops/backup/catalog.ts";
@@ -59,15 +57,13 @@ export async function loadBackupHistory(
 async function readBackupHistory(input: BackupInput, dataDir: string): Promise<HistorySource> {
   try {
     const { header, secrets, values } = await readBackupValues(input.read(), "/registry/");
-    const keys = (secrets as BackupSecrets).encryptionKeys ?? {};
+    const keys = checkSecrets(secrets).encryptionKeys ?? {};
     const decrypted = await withDecrypt(dataDir, { keys, clock }, (decrypt) =>
       Promise.all(values.entries().map(async ([key, value]) => decrypt(key, value))),
     );
     const objects = decrypted.map(parseObject).filter((each) => each !== undefined);
     return { backup: objects.filter(isTracked), timeMs: header.timeMs };
   } catch (error) {
-    throw error instanceof StatusError
-      ? new Error(`${input.name}: ${error.message}`, { cause: error })
-      : error;
+    throw namedError(input, error);
   }
 }

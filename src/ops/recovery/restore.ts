@@ -1,6 +1,6 @@
 /** Restores a backup as a single-node cluster on this host, replacing any existing node. */
 import { resolve } from "node:path";
-import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { StateQuery } from "#lib/base/state-query.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -14,6 +14,7 @@ import { abortRestore, prepareRestore, commitRestore, restoreKeys } from "#clust
 import { readRestoreMark, writeRestoreMark } from "#cluster/recovery/restore-mark.ts";
 import { restoreDataKeys } from "#apiserver/encryption/offline.ts";
 import { requireControlPlane } from "#ops/admin-client/node-access.ts";
+import { namedError } from "#ops/backup/backup-file.ts";
 import type { BackupInput } from "#ops/backup/backup-file.ts";
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { parseNewAddress } from "#ops/setup/address-change.ts";
@@ -65,9 +66,7 @@ export async function restoreCluster(
       );
       return `restored revision ${restored.content}; the cluster starts at revision ${restored.revision}`;
     } catch (error) {
-      throw error instanceof StatusError
-        ? new Error(`${input.name}: ${error.message}`, { cause: error })
-        : error;
+      throw namedError(input, error);
     }
   });
   const retainedIds = await retainedBeforeRestore(context, options.dataDir, existing !== undefined);
@@ -142,19 +141,12 @@ export function tryReadIdentity(dataDir: string): NodeIdentity | undefined {
   }
 }
 
-/** An existing node keeps its name and ports. */
+/** An existing node keeps its name, ports and network device. */
 export function restoredNode(existing: NodeIdentity, options: RestoreOptions): NewNode {
   requireControlPlane(options.dataDir);
-  const { name, address, failureDomain, ports } = existing;
-  const addressGiven = options.address !== undefined || existing.addressGiven === true;
-  return {
-    dataDir: options.dataDir,
-    name,
-    address: options.address === undefined ? address : parseNewAddress(options.address, existing),
-    ...(addressGiven ? { addressGiven } : {}),
-    failureDomain,
-    ports,
-  };
+  const node = { ...existing, dataDir: options.dataDir };
+  if (options.address === undefined) return node;
+  return { ...node, address: parseNewAddress(options.address, existing), addressGiven: true };
 }
 
 const volumeQuery = {
