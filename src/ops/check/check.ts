@@ -7,6 +7,7 @@ import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import type { Settings } from "#ops/config/settings.ts";
 import { statusProblems } from "#ops/diagnostics/datastore.ts";
 import { objectProblems } from "#ops/diagnostics/objects.ts";
+import { failure } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-control.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
@@ -19,7 +20,7 @@ import {
   checkFreeSpace,
   checkPodRequirements,
 } from "./host.ts";
-import { aborted, failure, resultOf, skipped } from "./result.ts";
+import { aborted, resultOf, skipped } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 import { core } from "./test-namespace.ts";
 import { checkWorkloads, workloadChecks } from "./workloads.ts";

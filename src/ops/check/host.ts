@@ -6,12 +6,13 @@ import { missingControllers } from "#lib/host/cgroups.ts";
 import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { proxyFor } from "#lib/http/proxy-rules.ts";
 import type { NodePorts } from "#cluster/state/identity.ts";
+import { failure } from "#ops/diagnostics/problem.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
 import { slowDiskProblem } from "#ops/diagnostics/slow-disk.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
 import { diskProblem, portProblem } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
-import { failure, resultOf } from "./result.ts";
+import { resultOf } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 
 const flushSamples = 5;

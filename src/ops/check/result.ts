@@ -1,5 +1,6 @@
 /** The results of `trivet check`. The field names are a released interface. */
 import { errorMessage } from "#lib/base/errors.ts";
+import { failure } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 
 export interface CheckResult {
@@ -32,10 +33,6 @@ export function needsAttention({ problems }: CheckResult): boolean {
 
 export function skipped(name: string, detail: string): CheckResult {
   return { name, status: "skipped", detail, problems: [] };
-}
-
-export function failure(title: string, cause: string, nextStep: string): Problem {
-  return { severity: "failure", title, cause, nextStep };
 }
 
 /** A check that cannot finish has failed. */

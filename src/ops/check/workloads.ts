@@ -1,12 +1,14 @@
 /** Tests a cluster with real pods: a server and then a client on every node, and one pod with a volume. */
 import { joinHostPort } from "#lib/base/host-port.ts";
 import type { Client } from "#kube/client/types.ts";
+import { defaultStorageClass } from "#kube/kinds/default-class.ts";
 import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
 import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
+import { failure } from "#ops/diagnostics/problem.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
 import { clientPod, serverPod, service, serviceName, volumePod } from "./manifests.ts";
 import { networkChecks, networkResults } from "./network-results.ts";
-import { failure, resultOf, skipped } from "./result.ts";
+import { resultOf, skipped } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 import { TestNamespace } from "./test-namespace.ts";
 import type { PodOutcome } from "./test-namespace.ts";
@@ -82,21 +84,17 @@ async function checkVolume(
     plural: "storageclasses",
   });
   // A class that retains its volumes would leave one behind.
-  const classes = items
-    .filter(({ reclaimPolicy }) => reclaimPolicy === "Delete")
-    .map(({ metadata }) => metadata);
-  const chosen =
-    classes.find(({ name }) => name === "local") ??
-    classes.find(
-      ({ annotations }) => annotations?.["storageclass.kubernetes.io/is-default-class"] === "true",
-    );
-  if (chosen?.name === undefined)
+  const classes = items.filter(({ reclaimPolicy }) => reclaimPolicy === "Delete");
+  const chosen = classes.some(({ metadata }) => metadata.name === "local")
+    ? "local"
+    : defaultStorageClass(classes);
+  if (chosen === undefined)
     return skipped("volume", "no local or default StorageClass has the reclaim policy Delete");
-  const { error } = await namespace.run(volumePod(chosen.name, nodeNames), "Succeeded", timeoutMs);
+  const { error } = await namespace.run(volumePod(chosen, nodeNames), "Succeeded", timeoutMs);
   const nextStep = `If the pods check failed too, fix that first. Otherwise check the nodes' free disk space, and the provisioner of the class. On a slow node, raise --timeout.`;
   const problems =
     error === undefined ? [] : [failure("A pod failed to write to a new volume", error, nextStep)];
-  return resultOf("volume", problems, `StorageClass ${chosen.name}`);
+  return resultOf("volume", problems, `StorageClass ${chosen}`);
 }
 
 function successful(outcomes: readonly PodOutcome[]): Pod[] {

@@ -2,7 +2,7 @@
  * Derives problems of the Raft datastore and of backups from a node's /trivet/v1/status response. `trivet status`
  * prints the same data in its own format.
  */
-import { problemOf } from "./problem.ts";
+import { problemOf, warning } from "./problem.ts";
 import type { Problem } from "./problem.ts";
 
 export interface Member {
@@ -41,8 +41,14 @@ export interface ClusterStatus {
   warnings?: readonly string[];
 }
 
+const degradedEtcd = warning(
+  "The external etcd is degraded",
+  "Some of its members are not responding.",
+  'Start the members that "trivet status" fails to reach.',
+);
+
 export function statusProblems({ highAvailability, backups, warnings = [] }: ClusterStatus): Problem[] {
-  const { failuresToQuorumLoss, members } = highAvailability;
+  const { failuresToQuorumLoss, members, external } = highAvailability;
   const stopped: Problem = {
     severity: "failure",
     title: "Writes have stopped",
@@ -51,17 +57,26 @@ export function statusProblems({ highAvailability, backups, warnings = [] }: Clu
   };
   return [
     ...(failuresToQuorumLoss < 0 ? [stopped] : []),
-    ...members
-      .filter(({ online }) => !online)
-      .map(({ name, role }): Problem => ({
-        severity: "warning",
-        title: `Datastore member ${name} is offline`,
-        cause: `This ${role} is not responding.`,
-        nextStep: "Start the node. It catches up automatically.",
-      })),
+    ...members.flatMap((each) => memberProblem(each) ?? []),
+    ...(external && external.alive < external.members ? [degradedEtcd] : []),
     ...warnings.map((text) => problemOf("warning", "The cluster needs attention", text)),
     ...(backups?.problems ?? []).map((text) =>
       problemOf("warning", "Backups are failing", text, { defaultNextStep: 'See "trivet backups".' }),
     ),
   ];
+}
+
+function memberProblem({ name, role, online, replicating }: Member): Problem | undefined {
+  if (!online)
+    return warning(
+      `Datastore member ${name} is offline`,
+      `This ${role} is not responding.`,
+      "Start the node. It catches up automatically.",
+    );
+  if (role !== "voter" || replicating !== false) return undefined;
+  return warning(
+    `Datastore member ${name} is not replicating`,
+    "This voter responds, but does not store new writes.",
+    "Check the node's disk and its log.",
+  );
 }

@@ -4,6 +4,7 @@
  */
 import { commandToProvide } from "#kube/contracts/compatibility-classes.ts";
 import { sandboxCondition } from "#kube/contracts/conditions.ts";
+import { storageClassOf } from "#kube/kinds/default-class.ts";
 import type { Deployment } from "#kube/kinds/types/apps-v1.d.ts";
 import type { Node, PersistentVolumeClaim, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
@@ -77,7 +78,7 @@ function pvcProblem(
   pvc: PersistentVolumeClaim,
   classes: readonly StorageClass[] | undefined,
 ): Problem | undefined {
-  const { storageClassName: className, volumeName } = pvc.spec ?? {};
+  const [className, volumeName] = [storageClassOf(pvc), pvc.spec?.volumeName];
   const base = { severity: "failure", subject: subjectOf("v1", "PersistentVolumeClaim", pvc) } as const;
   if (pvc.status?.phase === "Lost")
     return {

@@ -1,7 +1,7 @@
 /** Explains from a pod's status why the pod is not running. Transient states are reported only after a grace period. */
 import type { ContainerStatus, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import type { Problem } from "./problem.ts";
-import { subjectOf } from "./problem.ts";
+import { failure, subjectOf, warning } from "./problem.ts";
 
 type Finding = Omit<Problem, "subject" | "alike">;
 
@@ -109,12 +109,4 @@ function diagnoseContainer(container: ContainerStatus, podArgs: string): Finding
         `The container exited with code ${termination?.exitCode ?? "?"}.`,
         `Read its log with "kubectl logs --previous ${podArgs} -c ${name}".`,
       );
-}
-
-function failure(title: string, cause: string, nextStep: string): Finding {
-  return { severity: "failure", title, cause, nextStep };
-}
-
-function warning(title: string, cause: string, nextStep: string): Finding {
-  return { severity: "warning", title, cause, nextStep };
 }

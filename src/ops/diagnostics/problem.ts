@@ -28,6 +28,14 @@ export interface Note extends Omit<Problem, "severity"> {
   severity: "note";
 }
 
+export function failure(title: string, cause: string, nextStep: string): Problem {
+  return { severity: "failure", title, cause, nextStep };
+}
+
+export function warning(title: string, cause: string, nextStep: string): Problem {
+  return { severity: "warning", title, cause, nextStep };
+}
+
 export function subjectOf(apiVersion: string, kind: string, { metadata }: Named): Subject {
   return { apiVersion, kind, namespace: metadata?.namespace, name: metadata?.name ?? "" };
 }

@@ -103,3 +103,40 @@ test("a status warning is split into a cause and a next step", () => {
   assert.equal(stopped?.title, "Writes have stopped");
   assert.deepEqual([certificate?.cause, certificate?.nextStep], warnings[0]!.split("; "));
 });
+
+test("a PVC may name its class in the beta annotation", () => {
+  const annotations = { "volume.beta.kubernetes.io/storage-class": "gold" };
+  const claims = [{ metadata: { name: "data", annotations }, status: { phase: "Pending" } }];
+  assert.deepEqual(
+    problemLines({ claims, storageClasses: [{ metadata: { name: "gold" }, provisioner: "x" }] }),
+    [],
+  );
+});
+
+for (const [title, state] of Object.entries({
+  "Datastore member voter is not replicating": {
+    members: ["voter", "spare"].map((role) => ({
+      name: role,
+      role,
+      online: true,
+      replicating: false,
+      lagEntries: 0,
+      witness: false,
+    })),
+  },
+  "The external etcd is degraded": { members: [], external: { members: 3, alive: 2 } },
+}))
+  test(`lost fault tolerance is reported: ${title}`, () => {
+    const highAvailability = {
+      leader: "n1",
+      term: 1,
+      revision: 1,
+      failuresToQuorumLoss: 0,
+      decisions: [],
+      ...state,
+    };
+    assert.deepEqual(
+      statusProblems({ node: "n1", version: "", highAvailability }).map((each) => each.title),
+      [title],
+    );
+  });

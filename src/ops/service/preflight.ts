@@ -1,5 +1,5 @@
 /** Preflight checks for root, packages, free ports and disk space. Each failure is one line that says what to do. */
-import { existsSync, readFileSync, statfsSync } from "node:fs";
+import { existsSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { once } from "node:events";
@@ -85,20 +85,8 @@ export async function portProblem(port: number, purpose: string): Promise<Proble
     return {
       severity: "failure",
       title: "A port is in use",
-      cause: `port ${port} (${purpose}) is in use by another process${listenerHint(port)}`,
+      cause: `port ${port} (${purpose}) is in use by another process (see "ss -ltnp sport = :${port}")`,
       nextStep: `stop that process, or choose another port with --${purpose}-port`,
     };
   }
-}
-
-function listenerHint(port: number): string {
-  const hex = port.toString(16).toUpperCase().padStart(4, "0");
-  for (const table of ["/proc/net/tcp", "/proc/net/tcp6"]) {
-    if (!existsSync(table)) continue;
-    const line = readFileSync(table, "utf8")
-      .split("\n")
-      .find((each) => new RegExp(`^\\s*\\d+: [0-9A-F]+:${hex} [0-9A-F:]+ 0A `).test(each));
-    if (line !== undefined) return ` (see "ss -ltnp sport = :${port}")`;
-  }
-  return "";
 }

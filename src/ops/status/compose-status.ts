@@ -3,18 +3,11 @@ import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { version } from "#lib/base/version.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
-import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 import { createHttpServer } from "#lib/http/builtin.ts";
-import { notReadyReasons } from "./node-status.ts";
-import type { NodeStatus } from "./node-status.ts";
+import { kubeletProblem, notReadyReasons } from "./node-status.ts";
+import type { Kubelet, NodeStatus } from "./node-status.ts";
 import { witnessSocket } from "./witness-status.ts";
-
-interface Kubelet {
-  node: Node | undefined;
-  /** Whether the kubelet has started in this process. The Node's status may be left over from an earlier process. */
-  hasStarted: boolean;
-}
 
 /** A witness, which only votes in the datastore, has no kubelet. The caller fills in the add-ons. */
 export function composeStatus(name: string, replica: ReplicaStatus, kubelet?: Kubelet): NodeStatus {
@@ -53,13 +46,6 @@ export function composeStatus(name: string, replica: ReplicaStatus, kubelet?: Ku
     },
     addons: { enabled: [], disabled: [] },
   };
-}
-
-function kubeletProblem({ node, hasStarted }: Kubelet): string | undefined {
-  const ready = node?.status?.conditions?.find((each) => each.type === "Ready");
-  if (ready === undefined) return notReadyReasons.notRegistered;
-  if (ready.status !== "True") return ready.message ?? ready.reason ?? "the node is not Ready";
-  return hasStarted ? undefined : notReadyReasons.kubeletStarting;
 }
 
 function replicaProblem(replica: ReplicaStatus): string | undefined {

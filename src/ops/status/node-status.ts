@@ -1,19 +1,28 @@
 /** The status that a node reports about itself and its cluster. The field names are a released interface. */
 import * as v from "valibot";
+import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { queryManagement } from "#ops/admin-client/management-client.ts";
-
-/**
- * The Node object stays Ready while its process restarts, so the status reports this reason until the kubelet runs
- * again.
- */
-export const kubeletStarting = "the kubelet has not started yet";
 
 /** The reasons that a node reports during a normal start. */
 export const notReadyReasons = {
   noLeader: "the datastore has no leader: a quorum of voters must be online",
   notRegistered: "the node has not registered yet",
-  kubeletStarting,
+  /** The Node object stays Ready while its process restarts. */
+  kubeletStarting: "the kubelet has not started yet",
 };
+
+export interface Kubelet {
+  node: Node | undefined;
+  /** Whether the kubelet has started in the node's current process. The Node's status may be left over from an earlier one. */
+  hasStarted: boolean;
+}
+
+export function kubeletProblem({ node, hasStarted }: Kubelet): string | undefined {
+  const ready = node?.status?.conditions?.find((each) => each.type === "Ready");
+  if (ready === undefined) return notReadyReasons.notRegistered;
+  if (ready.status !== "True") return ready.message ?? ready.reason ?? "the node is not Ready";
+  return hasStarted ? undefined : notReadyReasons.kubeletStarting;
+}
 
 const strings = v.array(v.string());
 

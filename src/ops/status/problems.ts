@@ -5,7 +5,7 @@ import { createClient } from "#kube/client/client.ts";
 import type { Client } from "#kube/client/types.ts";
 import { objectProblems } from "#ops/diagnostics/objects.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
-import { failuresFirst } from "#ops/diagnostics/problem.ts";
+import { failuresFirst, warning } from "#ops/diagnostics/problem.ts";
 import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
 
 /** Finds the problems of an add-on. `nodeClient` has a short deadline, for requests that are proxied to nodes. */
@@ -47,14 +47,7 @@ export async function readProblems(
     ]);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
-    return [
-      {
-        severity: "warning",
-        title: "not checked",
-        cause: error.message,
-        nextStep: 'Run "trivet status" again.',
-      },
-    ];
+    return [warning("not checked", error.message, 'Run "trivet status" again.')];
   }
 }
 

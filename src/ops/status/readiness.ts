@@ -14,7 +14,7 @@ import { clockProblem } from "#ops/service/host-problems.ts";
 import { findNode, serviceManagerOf, runState } from "#ops/service/process-control.ts";
 import { explainUnresponsive } from "#ops/service/restarts.ts";
 import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
-import { notReadyReasons, readStatus } from "./node-status.ts";
+import { kubeletProblem, notReadyReasons, readStatus } from "./node-status.ts";
 import { classifyReason, createWaitReporter, podNetwork } from "./wait-progress.ts";
 import type { NotReady } from "./wait-progress.ts";
 import { readWitnessStatus } from "./witness-status.ts";
@@ -124,11 +124,8 @@ async function checkWorker(dataDir: string, identity: NodeIdentity): Promise<Not
     const node = await withClient(dataDir, identity, (client) =>
       client.get<Node>(nodes, undefined, identity.name),
     );
-    const ready = node.status?.conditions?.find((each) => each.type === "Ready");
-    if (ready?.status !== "True") return classifyReason(ready?.message ?? "the node is not Ready");
-    return (await isPortOpen("127.0.0.1", identity.ports.agent))
-      ? undefined
-      : classifyReason(notReadyReasons.kubeletStarting);
+    const cause = kubeletProblem({ node, hasStarted: await isPortOpen("127.0.0.1", identity.ports.agent) });
+    return cause === undefined ? undefined : classifyReason(cause);
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     if (error.reason === "NotFound") return classifyReason(notReadyReasons.notRegistered);

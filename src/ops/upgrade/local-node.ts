@@ -10,7 +10,7 @@ import { nodeHealth } from "./health.ts";
 import type { LocalReleases } from "./staging.ts";
 import { isPortOpen } from "#lib/host/port-check.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
-import { kubeletStarting } from "#ops/status/node-status.ts";
+import { notReadyReasons } from "#ops/status/node-status.ts";
 import { version as ownVersion } from "#lib/base/version.ts";
 import { findNode, runningVersion } from "#ops/service/process-control.ts";
 import { explainUnresponsive } from "#ops/service/restarts.ts";
@@ -42,5 +42,5 @@ export async function checkReadyAtVersion(dataDir: string, version: string): Pro
   ).version;
   return reported === version && (await isPortOpen("127.0.0.1", identity.ports.agent))
     ? undefined
-    : kubeletStarting;
+    : notReadyReasons.kubeletStarting;
 }
