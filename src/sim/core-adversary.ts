@@ -105,13 +105,6 @@ export class CoreAdversary {
     return this.#removed.has(id);
   }
 
-  /** Leaves an explicit joint configuration that remains after a crash or a lost proposal. */
-  leaveJointConfig(leader: CoreMachine): void {
-    const configuration = leader.node?.raft.tracker.configuration;
-    if (configuration === undefined || configuration.voters.outgoing.size === 0) return;
-    if (!configuration.autoLeave) this.#propose(leader, { transition: "auto", changes: [] });
-  }
-
   #scheduleNext(): void {
     this.#simulation.time.after(this.#meanIntervalMs * this.#random.between(0.1, 2), () => {
       if (!this.#isActive) return;
@@ -217,8 +210,8 @@ export class CoreAdversary {
 
   #transfer(): void {
     const target = this.#random.pick(this.#running());
-    const machine = this.#random.pick(this.#running());
-    if (target !== undefined) machine?.withNode((node) => node.transferLeadership(target.id));
+    if (target !== undefined)
+      this.#simulation.leader()?.withNode((node) => node.transferLeadership(target.id));
   }
 
   #campaign(): void {
@@ -238,11 +231,8 @@ export class CoreAdversary {
   #changeMembership(): void {
     const leader = this.#simulation.leader();
     if (leader?.node === undefined) return;
-    const { voters, learners, votersOutgoing, autoLeave } = leader.node.status().confState;
-    if (votersOutgoing.length > 0) {
-      if (!autoLeave) this.#propose(leader, { transition: "auto", changes: [] });
-      return;
-    }
+    const { voters, learners, votersOutgoing } = leader.node.status().confState;
+    if (votersOutgoing.length > 0) return;
     const changes: ConfChange["changes"] = [];
     const count = this.#random.pick([1, 1, 2, 3]) ?? 1;
     let votersAfter = voters.length;
@@ -265,17 +255,16 @@ export class CoreAdversary {
       }
     }
     if (changes.length === 0) return;
-    const transition = this.#random.pick(["auto", "auto", "implicit", "explicit"] as const) ?? "auto";
-    this.#propose(leader, { transition, changes });
+    this.#propose(leader, { changes });
   }
 
-  #propose(leader: CoreMachine, change: Omit<ConfChange, "context">): void {
+  #propose(leader: CoreMachine, change: ConfChange): void {
     leader.withNode((node) => {
       try {
-        node.proposeConfChange({ ...change, context: new Uint8Array(0) });
+        node.proposeConfChange(change);
         this.membershipChanges++;
         const steps = change.changes.map(({ type, nodeId }) => `${type} ${nodeId}`).join(", ");
-        this.#simulation.trace(`-- propose ${change.transition} ${steps}`);
+        this.#simulation.trace(`-- propose ${steps}`);
       } catch (error) {
         if (!(error instanceof ProposalDroppedError)) throw error;
       }

@@ -4,8 +4,8 @@
  * on a quorum. Each new observation is compared with all earlier ones.
  */
 
-import { jointVoteResult } from "#datastore/raft/quorum.ts";
-import type { Entry, NodeId } from "#datastore/raft/types.ts";
+import { hasQuorum } from "#datastore/raft/configuration.ts";
+import type { Entry, Message, NodeId } from "#datastore/raft/types.ts";
 import type { CoreMachine } from "./core-machine.ts";
 import { Violation } from "./violation.ts";
 
@@ -34,9 +34,9 @@ export class CoreInvariants {
 
   afterStep(machine: CoreMachine): void {
     if (machine.node === undefined) return;
-    const { raft } = machine.node;
-    if (raft.role === "leader" && this.#seenLeaderTerm.get(raft) !== raft.term) {
-      this.#seenLeaderTerm.set(raft, raft.term);
+    const { member } = machine.node;
+    if (machine.node.role === "leader" && this.#seenLeaderTerm.get(member) !== member.term) {
+      this.#seenLeaderTerm.set(member, member.term);
       this.#checkLeader(machine);
     }
     this.#checkCommits(machine);
@@ -47,7 +47,7 @@ export class CoreInvariants {
     for (const entry of entries) {
       const key = `${entry.index}/${entry.term}`;
       const content = `${entry.data.join()} ${JSON.stringify(entry.confChange?.changes)}`;
-      const previousTerm = machine.node?.raft.log.termIfKnown(entry.index - 1);
+      const previousTerm = machine.node?.member.log.termAt(entry.index - 1);
       const known = this.#entries.get(key);
       if (known === undefined) {
         this.#entries.set(key, { content, previousTerm });
@@ -68,18 +68,24 @@ export class CoreInvariants {
     else if (known !== hash) throw new Violation(`states differ at index ${index} on ${machine.id}`);
   }
 
+  /** Checks that a granted vote is on the voter's disk, unless a later term has replaced it. */
+  onVoted({ id, disk: { hardState } }: CoreMachine, { to, term = 0 }: Message): void {
+    if (hardState.term > term || (hardState.term === term && hardState.vote === to)) return;
+    throw new Violation(`${id} sent a vote in term ${term} that is not durable`);
+  }
+
   #checkLeader({ node, id }: CoreMachine): void {
     if (node === undefined) return;
-    const { term, log } = node.raft;
+    const { term, log } = node.member;
     const other = this.#leaders.get(term);
     if (other !== undefined && other !== id)
       throw new Violation(`term ${term} has two leaders: ${other}, ${id}`);
     this.#leaders.set(term, id);
-    for (let index = this.maxCommitted; index >= log.firstIndex(); index--) {
+    for (let index = this.maxCommitted; index > log.baseIndex; index--) {
       const entry = this.#committed.get(index);
       // This leader need not have entries that were committed in a later term.
       if (entry === undefined || entry.committedInTerm >= term) continue;
-      if (log.termIfKnown(index) !== entry.term) {
+      if (!log.has(index, entry.term)) {
         throw new Violation(
           `leader completeness: ${id} leads term ${term} without entry ${index}/${entry.term}`,
         );
@@ -91,21 +97,22 @@ export class CoreInvariants {
 
   #checkCommits(machine: CoreMachine): void {
     if (machine.node === undefined) return;
-    const { raft } = machine.node;
-    const { committed } = raft.log;
-    const seen = this.#seenCommit.get(raft) ?? raft.log.firstIndex() - 1;
+    const { member } = machine.node;
+    const { commitIndex: committed, baseIndex } = member.log;
+    const seen = this.#seenCommit.get(member) ?? baseIndex;
     if (committed < seen) throw new Violation(`the commit index of ${machine.id} decreased`);
-    this.#seenCommit.set(raft, committed);
-    for (let index = seen + 1; index <= committed; index++) {
-      const term = raft.log.termIfKnown(index);
-      if (term === undefined) continue;
+    this.#seenCommit.set(member, committed);
+    for (let index = Math.max(seen + 1, baseIndex); index <= committed; index++) {
+      const term = member.log.termAt(index);
       const known = this.#committed.get(index);
       if (known !== undefined) {
         if (known.term !== term) throw new Violation(`committed entry ${index} differs on ${machine.id}`);
         continue;
       }
+      if (index === committed && term !== member.term)
+        throw new Violation(`${machine.id} committed ${index}/${term} without an entry of its own term`);
       this.#checkDurable(machine, index, term);
-      this.#committed.set(index, { term, committedInTerm: raft.term });
+      this.#committed.set(index, { term, committedInTerm: member.term });
       this.maxCommitted = Math.max(this.maxCommitted, index);
     }
   }
@@ -116,11 +123,8 @@ export class CoreInvariants {
    */
   #checkDurable({ node, id }: CoreMachine, index: number, term: number): void {
     if (node === undefined) return;
-    const holders = new Map<NodeId, boolean>();
-    for (const voter of node.raft.tracker.voterIds()) {
-      holders.set(voter, this.#machines.get(voter)?.holdsDurably(index, term) === true);
-    }
-    if (jointVoteResult(node.raft.tracker.configuration.voters, holders) !== "won") {
+    const holds = (voter: NodeId): boolean => this.#machines.get(voter)?.holdsDurably(index, term) === true;
+    if (!hasQuorum(node.member.configuration, holds)) {
       throw new Violation(`entry ${index}/${term} was committed by ${id} without being durable on a quorum`);
     }
   }

@@ -4,23 +4,18 @@
  */
 
 import { assert } from "#lib/base/assert.ts";
-import { RawNode } from "#datastore/raft/raw-node.ts";
-import { MemoryStorage } from "#datastore/raft/testing/memory-storage.ts";
-import {
-  localAppendThread,
-  localApplyThread,
-  ProposalDroppedError,
-  SnapshotTemporarilyUnavailableError,
-} from "#datastore/raft/types.ts";
+import { Raft } from "#datastore/raft/raft.ts";
+import { MemoryLog } from "#datastore/raft/testing/memory-log.ts";
+import { ProposalDroppedError } from "#datastore/raft/types.ts";
 import type {
   ConfState,
   Entry,
   Message,
   NodeId,
-  RaftConfig,
-  RaftStorage,
-  Ready,
+  RaftOptions,
   Snapshot,
+  Work,
+  Write,
 } from "#datastore/raft/types.ts";
 import type { SeededRandom } from "./seeded-random.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
@@ -40,10 +35,7 @@ export interface DeliberateFault {
   acknowledgesBeforeFlush?: boolean;
   /** The vote is not written. */
   forgetsVotes?: boolean;
-  /** Snapshots carry the current configuration instead of the configuration at their index. */
-  snapshotsCarryNewestConfiguration?: boolean;
-  config?: Partial<RaftConfig>;
-  patch?(node: RawNode): void;
+  patch?(node: Raft): void;
   /** Called at each start, before the disk is read. */
   patchDisk?(machine: CoreMachine): void;
 }
@@ -62,8 +54,8 @@ const tickMs = 50;
 
 export class CoreMachine {
   readonly id: NodeId;
-  disk = new MemoryStorage();
-  node: RawNode | undefined;
+  disk: MemoryLog;
+  node: Raft | undefined;
   state: CoreState;
   /** The state that survives a crash. As with SQLite, the state is not flushed after every entry. */
   checkpoint: CoreState;
@@ -72,14 +64,13 @@ export class CoreMachine {
   flushMs = 2;
   /** The contents of received snapshots by token, for writing them to disk. */
   #receivedStates = new Map<string, CoreState>();
-  #pending: Message[] = [];
-  #toApply: Message[] = [];
+  #pending: Write[] = [];
   #isFlushing = false;
   /** Incremented at each crash, to cancel the work that the previous process scheduled. */
   #incarnation = 0;
   #deferred: (() => void)[] = [];
   /** With `acknowledgesBeforeFlush`, the disk contents that a crash reverts to. */
-  #flushedDisk: MemoryStorage | undefined;
+  #flushedDisk: MemoryLog | undefined;
   readonly #time: SimulatedTime;
   readonly #random: SeededRandom;
   readonly #events: CoreMachineEvents;
@@ -97,7 +88,7 @@ export class CoreMachine {
     this.#random = options.random;
     this.#events = options.events;
     this.#fault = options.fault;
-    if (initial.index > 0) this.disk.restore(this.#toSnapshot(initial));
+    this.disk = new MemoryLog(initial);
   }
 
   get isRunning(): boolean {
@@ -108,11 +99,10 @@ export class CoreMachine {
     assert(this.node === undefined, "the machine must not be running");
     this.#fault.patchDisk?.(this);
     this.state = this.checkpoint;
-    this.disk.confState = this.checkpoint.confState;
     const { hardState } = this.disk;
     // A torn write can lose entries that its commit index refers to.
-    this.disk.hardState = { ...hardState, commit: Math.min(hardState.commit, this.disk.lastIndex()) };
-    this.node = new RawNode(this.#config());
+    this.disk.hardState = { ...hardState, commit: Math.min(hardState.commit, this.disk.lastIndex) };
+    this.node = new Raft(this.#raftOptions());
     this.#fault.patch?.(this.node);
     this.#scheduleTick();
   }
@@ -127,10 +117,9 @@ export class CoreMachine {
     this.#isFlushing = false;
     const survivors = this.#pending.slice(0, this.#random.integer(this.#pending.length + 1));
     this.#pending = [];
-    this.#toApply = [];
     for (const [position, work] of survivors.entries()) {
       const isTorn = position === survivors.length - 1 && this.#random.chance(0.5);
-      const entries = work.entries ?? [];
+      const { entries } = work;
       this.#write(
         isTorn ? { ...work, entries: entries.slice(0, this.#random.integer(entries.length + 1)) } : work,
       );
@@ -157,12 +146,12 @@ export class CoreMachine {
       if (message.snapshot !== undefined && snapshotState !== undefined) {
         this.#receivedStates.set(message.snapshot.token, snapshotState);
       }
-      this.node?.step(message);
+      this.node?.receive(message);
     });
   }
 
   /** Runs an action on the Raft node. Dropped proposals are ignored, because clients must tolerate them. */
-  withNode(action: (node: RawNode) => void): void {
+  withNode(action: (node: Raft) => void): void {
     this.#run(() => {
       try {
         if (this.node !== undefined) action(this.node);
@@ -176,60 +165,39 @@ export class CoreMachine {
   compact(keepEntries: number): void {
     if (this.node === undefined || this.state.index <= this.checkpoint.index) return;
     this.checkpoint = this.state;
-    const upTo = Math.min(this.checkpoint.index - keepEntries, this.disk.lastIndex());
-    if (upTo >= this.disk.firstIndex()) this.disk.compact(upTo);
+    const upTo = Math.min(this.checkpoint.index - keepEntries, this.disk.lastIndex);
+    if (upTo >= this.disk.firstIndex) this.disk.compact(upTo);
   }
 
   /** Returns true if the entry is durable on this disk, in the log or in a snapshot. */
   holdsDurably(index: number, term: number): boolean {
-    const disk = this.#flushedDisk ?? this.disk;
-    if (index < disk.firstIndex()) return true;
-    return index <= disk.lastIndex() && disk.term(index) === term;
+    return (this.#flushedDisk ?? this.disk).holds(index, term);
   }
 
-  /** Wraps the disk, so that it snapshots the current state on demand. The snapshot is sometimes unavailable. */
-  #storage(): RaftStorage {
-    return {
-      initialState: () => this.disk.initialState(),
-      entries: (low, high, maxBytes) => this.disk.entries(low, high, maxBytes),
-      term: (index) => this.disk.term(index),
-      firstIndex: () => this.disk.firstIndex(),
-      lastIndex: () => this.disk.lastIndex(),
-      snapshot: () => {
-        if (this.#random.chance(0.3))
-          throw new SnapshotTemporarilyUnavailableError("the snapshot is not ready");
-        if (this.state.index > this.checkpoint.index) this.checkpoint = this.state;
-        return this.#toSnapshot(this.checkpoint);
-      },
-    };
+  /** Snapshots the current state. A snapshot is sometimes unavailable. */
+  #takeSnapshot(): Snapshot | undefined {
+    if (this.#random.chance(0.3)) return undefined;
+    if (this.state.index > this.checkpoint.index) this.checkpoint = this.state;
+    const { index, term, hash, confState } = this.checkpoint;
+    return { metadata: { index, term, confState }, token: `${index}/${hash}` };
   }
 
-  #config(): RaftConfig {
+  #raftOptions(): RaftOptions {
+    const { index: appliedIndex, confState } = this.checkpoint;
     return {
       id: this.id,
       electionTicks: 10,
       heartbeatTicks: 1,
-      storage: this.#storage(),
-      applied: this.checkpoint.index,
-      asyncStorageWrites: true,
-      maxSizePerMessageBytes: 400,
-      maxCommittedSizePerReadyBytes: 800,
-      maxUncommittedBytes: 20_000,
-      maxInflightMessages: 8,
-      maxInflightBytes: 4_000,
-      checkQuorum: true,
-      preVote: true,
-      readOnlyOption: "safe",
-      disableProposalForwarding: false,
-      disableConfChangeValidation: false,
-      stepDownOnRemoval: true,
+      limits: { batchBytes: 300, backlogBytes: 20_000, windowAppends: 8, windowBytes: 2000 },
+      storedLog: this.disk,
+      recovered: { hardState: this.disk.hardState, appliedIndex, confState },
+      takeSnapshot: () => this.#takeSnapshot(),
       randomInteger: (bound) => this.#random.integer(bound),
       trace: (line) => this.#events.trace(line),
-      ...this.#fault.config,
     };
   }
 
-  /** Runs an action and then processes all resulting Readys. If the machine is paused, this happens when it resumes. */
+  /** Runs an action and then performs the resulting work. If the machine is paused, this happens when it resumes. */
   #run(action: () => void): void {
     if (this.node === undefined) return;
     if (this.isPaused) {
@@ -256,29 +224,28 @@ export class CoreMachine {
   }
 
   #drain(): void {
-    for (let { node } = this; node?.hasReady() === true; { node } = this) this.#handle(node.ready());
+    for (let work = this.node?.takeWork(); work !== undefined; work = this.node?.takeWork())
+      this.#perform(work);
     this.#events.onStep(this);
   }
 
-  #handle(ready: Ready): void {
-    this.#events.onEntries(this, ready.entries);
-    for (const { context, index } of ready.readStates) this.#events.onRead(this, context, index);
-    for (const message of ready.messages) {
-      if (message.to === localAppendThread) this.#append(message);
-      else if (message.to === localApplyThread) this.#applyLater(message);
-      else this.#send(message);
-    }
+  #perform({ messages, write, toApply, reads }: Work): void {
+    this.#events.onEntries(this, write?.entries ?? []);
+    for (const { context, index } of reads) this.#events.onRead(this, context, index);
+    for (const message of messages) this.#send(message);
+    if (write !== undefined) this.#append(write);
+    if (toApply.length > 0) this.#runLater(this.#random.between(0, 3), () => this.#apply(toApply));
   }
 
   #send(message: Message): void {
     this.#events.send(message, message.snapshot === undefined ? undefined : this.checkpoint);
   }
 
-  #append(work: Message): void {
+  #append(work: Write): void {
     if (this.#fault.acknowledgesBeforeFlush === true) {
       this.#flushedDisk ??= this.disk.copy();
       this.#write(work);
-      for (const response of work.responses ?? []) this.#respond(response);
+      for (const message of this.node?.onWritten(work) ?? []) this.#send(message);
       this.#runLater(this.flushMs, () => (this.#flushedDisk = undefined));
       return;
     }
@@ -294,46 +261,28 @@ export class CoreMachine {
       this.#isFlushing = false;
       for (const work of this.#pending.splice(0, length)) {
         this.#write(work);
-        for (const response of work.responses ?? []) this.#respond(response);
+        for (const message of this.node?.onWritten(work) ?? []) this.#send(message);
       }
       if (this.#pending.length > 0) this.#flush();
     });
   }
 
-  #respond(response: Message): void {
-    if (response.to === this.id) this.node?.step(response);
-    else this.#send(response);
-  }
-
-  #write(work: Message): void {
-    const { term, vote = 0, commit = 0, snapshot, entries = [] } = work;
+  #write(work: Write): void {
+    const { snapshot, hardState } = work;
     if (snapshot !== undefined) {
       const received = this.#receivedStates.get(snapshot.token);
       assert(received !== undefined, "a snapshot must arrive with its state");
-      this.disk.restore(snapshot);
       this.state = received;
       this.checkpoint = received;
     }
-    if (term !== undefined) {
-      this.disk.hardState = { term, vote: this.#fault.forgetsVotes === true ? 0 : vote, commit };
-    }
-    this.disk.append(entries);
-  }
-
-  #applyLater(work: Message): void {
-    this.#toApply.push(work);
-    this.#runLater(this.#random.between(0, 3), () => this.#applyNext());
-  }
-
-  #applyNext(): void {
-    const work = this.#toApply.shift();
-    assert(
-      this.node !== undefined && work !== undefined,
-      "applying requires a running machine and queued entries",
+    this.disk.write(
+      this.#fault.forgetsVotes === true ? { ...work, hardState: { ...hardState, vote: 0 } } : work,
     );
-    for (const entry of work.entries ?? []) {
-      // A snapshot may already include this entry.
-      if (entry.index <= this.state.index) continue;
+  }
+
+  #apply(entries: Entry[]): void {
+    assert(this.node !== undefined, "applying requires a running machine");
+    for (const entry of entries) {
       assert(entry.index === this.state.index + 1, "entries must be applied without gaps");
       let { confState } = this.state;
       if (entry.confChange !== undefined) confState = this.node.applyConfChange(entry.confChange);
@@ -341,13 +290,7 @@ export class CoreMachine {
       this.state = { index: entry.index, term: entry.term, hash, confState };
       this.#events.onApplied(this, entry);
     }
-    for (const response of work.responses ?? []) this.node.step(response);
-  }
-
-  #toSnapshot({ index, term, hash, confState }: CoreState): Snapshot {
-    const isWrong = this.#fault.snapshotsCarryNewestConfiguration === true && this.node !== undefined;
-    const newest = isWrong ? this.node?.status().confState : undefined;
-    return { metadata: { index, term, confState: newest ?? confState }, token: `${index}/${hash}` };
+    this.node.onApplied();
   }
 }
 

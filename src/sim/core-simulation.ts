@@ -3,6 +3,7 @@
  * checked after every step. After the faults stop, the cluster must make progress.
  */
 
+import { configurationOf, isJoint, membersOf } from "#datastore/raft/configuration.ts";
 import type { Entry, Message, NodeId } from "#datastore/raft/types.ts";
 import { CoreAdversary } from "./core-adversary.ts";
 import { CoreInvariants } from "./core-invariants.ts";
@@ -61,7 +62,7 @@ export class CoreSimulation {
     this.#adversary = new CoreAdversary(this, new SeededRandom(seed, "adversary"), options.only);
     const count = this.#random.pick([1, 2, 3, 3, 3, 4, 5]) ?? 3;
     const voters = Array.from({ length: count }, (_, position) => position + 1);
-    const confState = { voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+    const confState = configurationOf(voters);
     for (const id of voters) this.addMachine(id, { index: initialIndex, term: 1, hash: 0, confState });
   }
 
@@ -84,7 +85,7 @@ export class CoreSimulation {
       seed: this.#seed,
       steps: this.#steps,
       committed: this.#invariants.maxCommitted,
-      terms: Math.max(...[...this.machines.values()].map(({ node }) => node?.raft.term ?? 0)),
+      terms: Math.max(...[...this.machines.values()].map(({ node }) => node?.member.term ?? 0)),
       reads: this.#readsDone,
       membershipChanges: this.#adversary.membershipChanges,
       digest: this.#digest,
@@ -95,8 +96,8 @@ export class CoreSimulation {
   leader(): CoreMachine | undefined {
     let newest: CoreMachine | undefined;
     for (const machine of this.machines.values()) {
-      if (machine.node?.raft.role !== "leader") continue;
-      if (machine.node.raft.term > (newest?.node?.raft.term ?? 0)) newest = machine;
+      if (machine.node?.role !== "leader") continue;
+      if (machine.node.member.term > (newest?.node?.member.term ?? 0)) newest = machine;
     }
     return newest;
   }
@@ -132,7 +133,10 @@ export class CoreSimulation {
     const { from, to } = message;
     const voter =
       message.type === "voteResponse" && message.reject !== true ? this.machines.get(from) : undefined;
-    if (voter !== undefined) this.#adversary.onVoted(voter);
+    if (voter !== undefined) {
+      this.#invariants.onVoted(voter, message);
+      this.#adversary.onVoted(voter);
+    }
     this.#addToDigest(`${message.type} ${from} ${to} ${message.term} ${message.index}`);
     const delays = this.links.delaysMs(from, to);
     for (const delayMs of delays) {
@@ -140,14 +144,14 @@ export class CoreSimulation {
         if (this.links.connects(from, to)) this.machines.get(to)?.receive(message, state);
       });
     }
-    // A transport sometimes reports a broken connection, and always reports the outcome of a snapshot.
+    // A transport sometimes reports a broken connection, and an unacknowledged snapshot always times out.
     const isLost = delays.length === 0;
     const isSnapshot = message.type === "snapshot";
     if (!isSnapshot && !(isLost && this.#random.chance(0.1))) return;
-    this.time.after(this.links.delayMs() * 2 + 1, () => {
+    this.time.after(this.links.delayMs() * 2 + (isLost ? 1 : 100), () => {
       this.machines.get(from)?.withNode((node) => {
-        if (isSnapshot) node.reportSnapshot(to, !isLost);
-        else node.reportUnreachable(to);
+        if (isSnapshot) node.onSnapshotFailed(to);
+        else node.onUnreachable(to);
       });
     });
   }
@@ -183,7 +187,8 @@ export class CoreSimulation {
       this.#reads.set(context, this.#invariants.maxCommitted);
       machine.withNode((node) => node.readIndex(context));
     } else {
-      this.#propose(machine);
+      // As in a replica, a write goes to the leader that the machine knows, which may be deposed.
+      this.#propose(this.machines.get(machine.node?.member.leader ?? 0) ?? machine);
     }
   }
 
@@ -200,7 +205,6 @@ export class CoreSimulation {
       this.#runUntil(this.time.nowMs + 500);
       const leader = this.leader();
       if (leader?.node === undefined) continue;
-      this.#adversary.leaveJointConfig(leader);
       if (targetIndex === undefined) {
         this.#counter++;
         this.#propose(leader);
@@ -212,8 +216,8 @@ export class CoreSimulation {
   }
 
   #hasReached(targetIndex: number, leader: CoreMachine): boolean {
-    if (leader.node === undefined || leader.node.raft.tracker.isJoint) return false;
-    return leader.node.raft.tracker.memberIds().every((id) => {
+    if (leader.node === undefined || isJoint(leader.node.member.configuration)) return false;
+    return membersOf(leader.node.member.configuration).every((id) => {
       const member = this.machines.get(id);
       return (
         member !== undefined && member.state.index >= targetIndex && member.state.index === leader.state.index

@@ -3,8 +3,9 @@
  * such bugs. The bugs for whole replicas are in `replica-faults.ts`.
  */
 
-import type { RawNode } from "#datastore/raft/raw-node.ts";
-import type { Entry } from "#datastore/raft/types.ts";
+import { hasQuorum, nextConfiguration } from "#datastore/raft/configuration.ts";
+import type { Raft } from "#datastore/raft/raft.ts";
+import type { NodeId } from "#datastore/raft/types.ts";
 import type { CoreMachine, DeliberateFault } from "./core-machine.ts";
 
 /** For a bug that is hard to trigger, `only` lists the kinds of faults that expose it. */
@@ -16,10 +17,10 @@ export const coreFaults: Record<string, DeliberateFault & { only?: string[] }> =
     only: ["crashLeader", "isolateLeader", "partition"],
   },
   "snapshots carry the newest configuration, not the one at their index": {
-    snapshotsCarryNewestConfiguration: true,
+    patch: snapshotNewestConfiguration,
     only: ["changeMembership", "compact", "compact", "crashOne", "crashLeader", "isolateLeader"],
   },
-  "reads trust a lease, though machines pause": { config: { readOnlyOption: "lease" } },
+  "reads trust a lease, though machines pause": { patch: trustLease },
   "reads are served without a quorum": { patch: readWithoutQuorum },
   "votes are granted to candidates with an older log": { patch: grantToAnyLog },
   "the leader counts itself before its own flush": { patch: countBeforeFlush },
@@ -28,7 +29,7 @@ export const coreFaults: Record<string, DeliberateFault & { only?: string[] }> =
     only: ["changeMembership", "crashLeader"],
   },
   "membership changes enter the log without validation": {
-    config: { disableConfChangeValidation: true },
+    patch: skipChangeValidation,
     only: ["changeMembership", "isolateLeader", "partition"],
   },
   "heartbeats carry a commit index beyond the follower's match": { patch: commitWithoutMatch },
@@ -38,63 +39,96 @@ export const coreFaults: Record<string, DeliberateFault & { only?: string[] }> =
   },
 };
 
-function grantToAnyLog({ raft }: RawNode): void {
-  raft.log.isUpToDate = () => true;
+function grantToAnyLog({ member }: Raft): void {
+  member.log.compareTo = () => 0;
 }
 
-function commitEarlierTerms({ raft }: RawNode): void {
-  const { log } = raft;
-  log.maybeCommit = (index) => {
-    if (index <= log.committed) return false;
-    log.commitTo(index);
-    return true;
+/** Adds a second, faulty commit rule to the leader. `holds` decides whether a member counts for an index. */
+function alsoCommit(node: Raft, holds: (id: NodeId, match: number, index: number) => boolean): void {
+  const takeWork = node.takeWork.bind(node);
+  node.takeWork = () => {
+    const { progress, confState } = node.status();
+    for (const { match: index } of progress.values()) {
+      if (hasQuorum(confState, (id) => holds(id, progress.get(id)?.match ?? 0, index)))
+        node.member.log.commit(index);
+    }
+    return takeWork();
   };
 }
 
-function readWithoutQuorum(node: RawNode): void {
+function commitEarlierTerms(node: Raft): void {
+  alsoCommit(node, (_id, match, index) => match >= index);
+}
+
+function countBeforeFlush(node: Raft): void {
+  const { member } = node;
+  alsoCommit(
+    node,
+    (id, match, index) => member.log.has(index, member.term) && (id === member.id || match >= index),
+  );
+}
+
+function snapshotNewestConfiguration({ member: { options, log } }: Raft): void {
+  const takeSnapshot = options.takeSnapshot.bind(options);
+  options.takeSnapshot = () => {
+    const snapshot = takeSnapshot();
+    if (snapshot === undefined) return undefined;
+    const { metadata } = snapshot;
+    for (const { confChange } of log.batchAfter(metadata.index)) {
+      if (confChange !== undefined) metadata.confState = nextConfiguration(metadata.confState, confChange);
+    }
+    return snapshot;
+  };
+}
+
+function readWithoutQuorum(node: Raft): void {
+  const { confirmedReads, log } = node.member;
+  node.readIndex = (context) => void confirmedReads.push({ context, index: log.commitIndex });
+}
+
+function trustLease(node: Raft): void {
+  const { confirmedReads, log } = node.member;
   node.readIndex = (context) => {
-    node.raft.readStates.push({ context, index: node.raft.log.committed });
+    const index = log.commitIndex;
+    if (node.role === "leader" && log.has(index, node.member.term)) confirmedReads.push({ context, index });
   };
 }
 
-function countBeforeFlush({ raft }: RawNode): void {
-  const append = raft.appendEntries.bind(raft);
-  raft.appendEntries = (proposals) => {
-    const accepted = append(proposals);
-    raft.tracker.progress.get(raft.id)?.acknowledge(raft.log.lastIndex());
-    return accepted;
+function skipChangeValidation(node: Raft): void {
+  node.proposeConfChange = (confChange) => {
+    const { log, term } = node.member;
+    if (node.role !== "leader") return;
+    log.put({ index: log.lastIndex + 1, term, type: "confChange", data: new Uint8Array(0), confChange });
   };
 }
 
-function trustNewVoters(node: RawNode): void {
-  const { raft } = node;
+function trustNewVoters(node: Raft): void {
   const apply = node.applyConfChange.bind(node);
   node.applyConfChange = (change) => {
     const confState = apply(change);
-    if (raft.role !== "leader") return confState;
-    for (const { type, nodeId } of change.changes) {
-      if (type === "addVoter") raft.tracker.progress.get(nodeId)?.acknowledge(raft.log.lastIndex());
+    const { id: to, term, log } = node.member;
+    for (const { type, nodeId: from } of change.changes) {
+      if (type === "addVoter") node.receive({ type: "appendResponse", from, to, term, index: log.lastIndex });
     }
     return confState;
   };
 }
 
-function commitWithoutMatch({ raft }: RawNode): void {
-  const send = raft.send.bind(raft);
-  raft.send = (message) => {
-    send(message.type === "heartbeat" ? { ...message, commit: raft.log.committed } : message);
-  };
+function commitWithoutMatch({ member }: Raft): void {
+  const { log } = member;
+  const send = member.send.bind(member);
+  member.send = (to, body) =>
+    send(to, body.type === "heartbeat" ? { ...body, commit: log.commitIndex } : body);
   // The follower accepts the commit index up to the end of its log.
-  const commitTo = raft.log.commitTo.bind(raft.log);
-  raft.log.commitTo = (index) => commitTo(Math.min(index, raft.log.lastIndex()));
+  const commit = log.commit.bind(log);
+  log.commit = (index) => commit(Math.min(index, log.lastIndex));
 }
 
 function keepTail({ disk }: CoreMachine): void {
-  const append = disk.append.bind(disk);
-  disk.append = (entries) => {
-    const last = entries.at(-1);
-    const overwrites = last !== undefined && last.index < disk.lastIndex() && last.index >= disk.firstIndex();
-    const tail: Entry[] = overwrites ? disk.entries(last.index + 1, disk.lastIndex() + 1, Infinity) : [];
-    append([...entries, ...tail]);
+  const write = disk.write.bind(disk);
+  disk.write = (work) => {
+    const end = work.entries.at(-1)?.index ?? Infinity;
+    const tail = end < disk.lastIndex ? disk.entries(end + 1, disk.lastIndex + 1, Infinity) : [];
+    write({ ...work, entries: [...work.entries, ...tail] });
   };
 }

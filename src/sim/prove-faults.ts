@@ -99,6 +99,6 @@ export async function findReplicaFault(fault: ReplicaFault, limit: number): Prom
 function describeDetection(error: unknown): string {
   assert.ok(error instanceof Error);
   const cause = error.cause instanceof Error ? error.cause : error;
-  assert.match(cause.name, /^(Violation|AssertionError|FatalError|ConfChangeError)$/, String(error.stack));
+  assert.match(cause.name, /^(Violation|AssertionError|FatalError)$/, String(error.stack));
   return `${cause.name}: ${cause.message.slice(0, 100)}`;
 }

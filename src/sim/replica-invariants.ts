@@ -5,7 +5,7 @@
  */
 
 import type { KeyValue, WatchEvent } from "#lib/backend/backend.ts";
-import { jointVoteResult } from "#datastore/raft/quorum.ts";
+import { hasQuorum } from "#datastore/raft/configuration.ts";
 import type { ConfState, NodeId } from "#datastore/raft/types.ts";
 import type { Applied, Store } from "#datastore/store/store.ts";
 import type { DurableLog } from "./durable-log.ts";
@@ -103,7 +103,7 @@ export class ReplicaInvariants {
     const previous = this.#applied.get(index - 1);
     const expected = (previous?.revision ?? revision) + (events.length > 0 && previous !== undefined ? 1 : 0);
     if (revision !== expected) throw new Violation(`revision ${revision} follows ${previous?.revision}`);
-    const { hardState, confState } = machine.node?.replica.raftStatus ?? {};
+    const { term: currentTerm, confState } = machine.node?.replica.raftStatus ?? {};
     // A configuration takes effect on a member when that member applies it. An entry after a membership change may
     // therefore be committed under the old configuration, on this machine or on a leader whose flush is slow.
     const local = [this.#configurations.get(machine), confState].filter((each) => each !== undefined);
@@ -119,7 +119,7 @@ export class ReplicaInvariants {
       checksum,
       revision,
       compactRevision,
-      committedInTerm: hardState?.term ?? term,
+      committedInTerm: currentTerm ?? term,
     });
     this.#lastApplied = Math.max(this.#lastApplied, index);
     this.compactRevision = Math.max(this.compactRevision, compactRevision);
@@ -151,12 +151,12 @@ export class ReplicaInvariants {
   afterStep(machine: ReplicaMachine): void {
     const { node } = machine;
     if (node === undefined || node.replica.stopped) return;
-    const { softState, hardState, confState } = node.replica.raftStatus;
+    const { role, term, commitIndex, confState } = node.replica.raftStatus;
     const before = this.#configurations.get(machine) ?? confState;
     this.#configurations.set(machine, confState);
-    if (softState.role === "leader") {
-      this.#onLeader(machine, hardState.term);
-      this.#onCommit(hardState.commit, [before, confState]);
+    if (role === "leader") {
+      this.#onLeader(machine, term);
+      this.#onCommit(commitIndex, [before, confState]);
     }
     const { index, checksum } = node.replica.store.position;
     const known = this.#applied.get(index);
@@ -196,11 +196,8 @@ export class ReplicaInvariants {
   }
 
   /** Returns true if the entry is durable on a quorum of the given configuration. */
-  #isDurable({ voters, votersOutgoing }: ConfState, index: number, term: number): boolean {
-    const holders = new Map<NodeId, boolean>();
-    for (const voter of [...voters, ...votersOutgoing]) holders.set(voter, this.#holds(voter, index, term));
-    const majorities = { incoming: new Set(voters), outgoing: new Set(votersOutgoing) };
-    return jointVoteResult(majorities, holders) === "won";
+  #isDurable(configuration: ConfState, index: number, term: number): boolean {
+    return hasQuorum(configuration, (id) => this.#holds(id, index, term));
   }
 
   #holds(id: NodeId, index: number, term: number): boolean {

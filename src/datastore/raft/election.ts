@@ -1,130 +1,201 @@
 /**
- * Implements campaigns and voting (the Raft paper, section 5.2; for pre-votes, Ongaro's thesis, section 9.6).
- * Leadership transfers, and clusters with `preVote` disabled, skip the pre-vote.
+ * A Raft member's part in elections: its timer, its campaigns and its votes (Ongaro's thesis, sections 3.4 and 3.6). A
+ * campaign starts with a pre-vote, which changes no term, so a member that cannot win disturbs nobody (section 9.6).
  */
 
-import type { RaftState } from "./raft-state.ts";
-import type { Message } from "./types.ts";
+import { hasQuorum, isVoter, membersOf } from "./configuration.ts";
+import type { Member, MessageBody } from "./member.ts";
+import type { Message, NodeId, RaftRole } from "./types.ts";
 
-/** Marks the vote requests of a leadership transfer. Members respond to these even if they have an active leader. */
-export const transferContext = "transfer";
+/** Marks vote requests that the leader asked for. */
+const transferContext = "transfer";
 
-export type CampaignType = "preVote" | "election" | "transfer";
+/** Whether each member that has responded granted the request. */
+type Tally = Map<NodeId, boolean>;
 
-/** Starts a campaign, unless this member is the leader, is not promotable, or has unapplied membership changes. */
-export function startElection(raft: RaftState, type: CampaignType): void {
-  if (raft.role === "leader") return;
-  if (!raft.isPromotable) {
-    raft.trace("is unpromotable and cannot campaign");
-    return;
+export class Election {
+  readonly #member: Member;
+  /** Ticks since this member last heard from the leader, voted, or changed its role. It stays 0 on the leader. */
+  #idleTicks = 0;
+  /** In [electionTicks, 2 * electionTicks). */
+  #timeoutTicks = 0;
+  /** Defined while this member asks whether it could win the next term. */
+  #preVotes: Tally | undefined;
+  /**
+   * Defined while this member can still win the current term, in which it has voted for itself. The tally stays open
+   * during later pre-votes, so a vote counts however long its flush took.
+   */
+  #votes: Tally | undefined;
+
+  constructor(member: Member) {
+    this.#member = member;
+    this.#restartTimer();
   }
-  // The quorums of configurations that are two changes apart may not overlap. A member that has a change in its log
-  // knows that the previous change is committed, because the same append carried the commit index.
-  if (hasUnappliedConfChanges(raft)) {
-    raft.trace(`cannot campaign at term ${raft.term}: there are configuration changes to apply`);
-    return;
-  }
-  raft.trace(`is starting a new election at term ${raft.term}`);
-  campaign(raft, type);
-}
 
-/** Requests votes from all voters. The candidate's own vote also counts only once it is durable. */
-export function campaign(raft: RaftState, type: CampaignType): void {
-  if (type === "preVote") raft.becomePreCandidate();
-  else raft.becomeCandidate();
-  const request = type === "preVote" ? "preVote" : "vote";
-  const response = type === "preVote" ? "preVoteResponse" : "voteResponse";
-  // A pre-vote is for the next term, which the candidate has not entered yet.
-  const term = type === "preVote" ? raft.term + 1 : raft.term;
-  for (const id of raft.tracker.voterIds()) {
-    if (id === raft.id) {
-      raft.send({ type: response, to: id, from: id, term });
-      continue;
+  get role(): Exclude<RaftRole, "leader"> {
+    if (this.#preVotes !== undefined) return "preCandidate";
+    return this.#votes === undefined ? "follower" : "candidate";
+  }
+
+  tick(extraTicks: number): void {
+    // The candidate cannot win before the vote is sent, so a slow flush must not use up its time.
+    if (this.#isFlushingVote) return;
+    if (++this.#idleTicks >= this.#timeoutTicks + extraTicks) this.campaign();
+  }
+
+  campaign(): void {
+    if (!this.#isEligible) return;
+    const member = this.#member;
+    member.leader = 0;
+    this.#restartTimer();
+    this.#preVotes = new Map([[member.id, true]]);
+    member.trace(`requests pre-votes for term ${member.term + 1}`);
+    this.#askVoters({ type: "preVote", term: member.term + 1 });
+  }
+
+  /** Campaigns without a pre-vote, and although the leader is alive (section 3.10). */
+  takeOver(): void {
+    if (this.#isEligible) this.#runForNextTerm(transferContext);
+  }
+
+  /** Ends any campaign, and recognizes `leader`, which is 0 if unknown. Every change of term must call this. */
+  conclude(leader: NodeId): void {
+    if (leader === 0 || leader !== this.#member.leader) this.#restartTimer();
+    else this.#idleTicks = 0;
+    this.#member.leader = leader;
+    this.#preVotes = this.#votes = undefined;
+  }
+
+  /** Acts on the responses so far. Returns true if this member has just won the current term. */
+  decide(): boolean {
+    // A member whose own vote is not durable could forget the term in a crash, and lead it a second time.
+    if (this.#isWon(this.#votes) && !this.#isFlushingVote) {
+      this.conclude(this.#member.id);
+      return true;
     }
-    raft.send({
-      type: request,
-      to: id,
-      from: raft.id,
-      term,
-      index: raft.log.lastIndex(),
-      logTerm: raft.log.lastTerm(),
-      ...(type === "transfer" ? { context: transferContext } : {}),
-    });
+    if (this.#isWon(this.#preVotes)) this.#runForNextTerm("");
+    else if (this.#isLost(this.#votes) || this.#isLost(this.#preVotes)) this.conclude(0);
+    return false;
   }
-}
 
-/**
- * Grants or rejects a vote. Learners grant votes too, because the candidate may have a newer configuration in which
- * they are voters (etcd-io/etcd#10998).
- */
-export function handleVoteRequest(raft: RaftState, message: Message): void {
-  const { from } = message;
-  const term = message.term ?? 0;
-  if (message.type === "preVote" && raft.isFlushingVote) {
-    raft.trace(
-      `ignored preVote from ${from.toString(16)}: the election of term ${raft.term} is still in progress`,
+  /**
+   * Whether a request would depose a leader that this member still hears from (section 4.2.3). A request from the leader
+   * itself shows that it has stepped down.
+   */
+  isDisruptive({ from, term = 0, context }: Message): boolean {
+    const member = this.#member;
+    const hasLiveLeader = member.leader !== 0 && this.#idleTicks < member.options.electionTicks;
+    return hasLiveLeader && term > member.term && from !== member.leader && context !== transferContext;
+  }
+
+  /** Responds to a request of any term. The response promises nothing, so it does not wait for the disk. */
+  onPreVoteRequest(request: Message): void {
+    const member = this.#member;
+    const { from, term = 0, index = 0, logTerm = 0 } = request;
+    // The election in which this member has just voted is still in progress.
+    if (this.#isFlushingVote && term >= member.term) return;
+    if (!this.#wouldVoteFor(request)) {
+      member.send(from, this.#rejection("preVoteResponse"));
+      return;
+    }
+    member.send(from, { type: "preVoteResponse", term });
+    // Two pre-candidates that grant each other's requests would split the vote. The newer log or lower ID continues.
+    const isOutranked = member.log.compareTo(index, logTerm) < 0 || from < member.id;
+    if (this.#preVotes !== undefined && isOutranked) this.conclude(0);
+  }
+
+  /** Responds to a request of the current term. */
+  onVoteRequest(request: Message): void {
+    const member = this.#member;
+    if (!this.#wouldVoteFor(request)) {
+      member.sendWhenDurable(request.from, this.#rejection("voteResponse"));
+      return;
+    }
+    member.vote = request.from;
+    this.#idleTicks = 0;
+    member.trace(`voted for ${request.from.toString(16)} in term ${member.term}`);
+    member.sendWhenDurable(request.from, { type: "voteResponse" });
+  }
+
+  /** Records a response of any term to a vote or pre-vote request. */
+  onResponse({ type, from, term, reject = false, index = 0, logTerm = 0 }: Message): void {
+    const member = this.#member;
+    const isPreVote = type === "preVoteResponse";
+    const expectedTerm = isPreVote && !reject ? member.term + 1 : member.term;
+    const tally = isPreVote ? this.#preVotes : this.#votes;
+    if (term === expectedTerm && tally?.has(from) === false) tally.set(from, !reject);
+    // See `#rejection`. A committed entry stays committed, so the term of the response does not matter.
+    if (reject && member.log.has(index, logTerm)) member.log.commit(index);
+    if (this.role !== "follower" && !this.#isEligible) this.conclude(0);
+  }
+
+  /**
+   * Holds throughout a campaign. A member that has a change in its log knows that the previous change is committed. If
+   * it has applied all committed changes, its configuration is thus at most one change behind its log.
+   */
+  get #isEligible(): boolean {
+    const { id, configuration, log } = this.#member;
+    return (
+      isVoter(configuration, id) && !log.isInstallingSnapshot && !log.hasUnappliedChange(log.commitIndex)
     );
-    return;
   }
-  const isRepeated = raft.vote === from;
-  const hasNoVoteOrLeader = raft.vote === 0 && raft.leader === 0;
-  const isFuturePreVote = message.type === "preVote" && term > raft.term;
-  const canVote = isRepeated || hasNoVoteOrLeader || isFuturePreVote;
-  const type = message.type === "preVote" ? "preVoteResponse" : "voteResponse";
-  if (!canVote || !raft.log.isUpToDate(message.index ?? 0, message.logTerm ?? 0)) {
-    raft.trace(`rejected ${message.type} from ${from.toString(16)} at term ${raft.term}`);
-    const { committed: index } = raft.log;
-    raft.send({
-      type,
-      to: from,
-      from: raft.id,
-      term: raft.term,
-      reject: true,
-      index,
-      logTerm: raft.log.term(index),
-    });
-    return;
+
+  get #isFlushingVote(): boolean {
+    const { term, vote, writes } = this.#member;
+    return vote !== 0 && (writes.durableState.term !== term || writes.durableState.vote !== vote);
   }
-  raft.trace(`cast ${message.type} for ${from.toString(16)} at term ${raft.term}`);
-  // Respond with the requested term. For a pre-vote, it differs from the local term.
-  raft.send({ type, to: from, from: raft.id, term });
-  if (message.type === "vote") {
-    raft.electionElapsed = 0;
-    raft.vote = from;
-  } else if (raft.role === "preCandidate" && isStrongerCandidate(raft, message)) {
-    // Two pre-candidates that grant each other's requests would split the vote.
-    raft.becomeFollower(raft.term, 0);
+
+  /** The configuration plays no part: a learner may have been promoted by a change that it has not received yet. */
+  #wouldVoteFor({ from, term = 0, index = 0, logTerm = 0 }: Message): boolean {
+    const { term: ownTerm, vote, leader, log } = this.#member;
+    if (term < ownTerm || log.compareTo(index, logTerm) > 0) return false;
+    return term > ownTerm || vote === from || (vote === 0 && leader === 0);
   }
-}
 
-/** Ranks the sender of a granted request against this member: by log, and then by ID. */
-function isStrongerCandidate({ id, log }: RaftState, { from, index, logTerm }: Message): boolean {
-  return index !== log.lastIndex() || logTerm !== log.lastTerm() || from < id;
-}
-
-/**
- * Advances the commit index from a vote rejection, as tikv/raft-rs does. This prevents a deadlock in which a leader
- * applies its own removal or demotion, and steps down before the followers learn that the change is committed. The
- * followers still need its vote, but it rejects them because its log is longer, and it cannot campaign itself.
- */
-export function learnCommit(raft: RaftState, message: Message): void {
-  const isVoteResponse = message.type === "voteResponse" || message.type === "preVoteResponse";
-  if (!isVoteResponse || message.index === undefined || raft.role === "leader") return;
-  // A committed entry stays committed, so the terms of the sender and the receiver do not matter.
-  if (!raft.log.maybeCommit(message.index, message.logTerm ?? 0)) return;
-  raft.trace(`learned commit index ${message.index} from a vote rejection`);
-  // Abandon the campaign, because it counts votes under an outdated configuration.
-  if (raft.role !== "follower" && hasUnappliedConfChanges(raft)) raft.becomeFollower(raft.term, 0);
-}
-
-const scanBytes = 1 << 20;
-
-function hasUnappliedConfChanges(raft: RaftState): boolean {
-  const { log } = raft;
-  for (let next = Math.max(log.applied + 1, log.firstIndex()); next <= log.committed;) {
-    const page = log.slice(next, log.committed + 1, scanBytes);
-    if (page.some((entry) => entry.type === "confChange")) return true;
-    next += page.length;
+  /**
+   * A rejection names the last committed entry. A leader can apply its own removal and step down before the others know
+   * that it is committed. They would then need its vote forever, which it refuses if its log is longer.
+   */
+  #rejection(type: "voteResponse" | "preVoteResponse"): MessageBody {
+    const { log } = this.#member;
+    return { type, reject: true, index: log.commitIndex, logTerm: log.termAt(log.commitIndex) };
   }
-  return false;
+
+  #runForNextTerm(context: string): void {
+    const member = this.#member;
+    this.conclude(0);
+    member.term++;
+    member.vote = member.id;
+    this.#votes = new Map([[member.id, true]]);
+    member.trace(`requests votes for term ${member.term}`);
+    this.#askVoters({ type: "vote", context });
+  }
+
+  #askVoters(body: MessageBody): void {
+    const member = this.#member;
+    const { configuration, log, writes } = member;
+    const request = { ...body, index: log.lastIndex, logTerm: log.termAt(log.lastIndex) };
+    // A vote request must describe a durable log. After a crash, this member may campaign for the same term with only
+    // that log, and receive the votes for this request.
+    const mustWait = body.type === "vote" && writes.durableIndex < log.lastIndex;
+    for (const id of membersOf(configuration)) {
+      if (id === member.id || !isVoter(configuration, id)) continue;
+      if (mustWait) member.sendWhenDurable(id, request);
+      else member.send(id, request);
+    }
+  }
+
+  #isWon(tally: Tally | undefined): boolean {
+    return tally !== undefined && hasQuorum(this.#member.configuration, (id) => tally.get(id) === true);
+  }
+
+  #isLost(tally: Tally | undefined): boolean {
+    return tally !== undefined && !hasQuorum(this.#member.configuration, (id) => tally.get(id) !== false);
+  }
+
+  #restartTimer(): void {
+    const { options } = this.#member;
+    this.#idleTicks = 0;
+    this.#timeoutTicks = options.electionTicks + options.randomInteger(options.electionTicks);
+  }
 }

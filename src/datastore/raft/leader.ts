@@ -1,184 +1,188 @@
-/** Handles Raft messages for the leader: proposals, follower responses, quorum checks and leadership transfers. */
-
-import { validateConfChange } from "./membership.ts";
-import type { Progress } from "./progress.ts";
-import type { RaftState } from "./raft-state.ts";
-import { confirmOwnRound, handleReadIndex, handleReadRoundResponse, releaseEarlyReads } from "./reads.ts";
-import { broadcastAppend, broadcastHeartbeat, sendAppend } from "./replication.ts";
-import { ProposalDroppedError } from "./types.ts";
-import type { Entry, Message, NodeId } from "./types.ts";
-
-export function stepLeader(raft: RaftState, message: Message): void {
-  switch (message.type) {
-    case "beat":
-      broadcastHeartbeat(raft);
-      confirmOwnRound(raft);
-      return;
-    case "checkQuorum":
-      checkQuorum(raft);
-      return;
-    case "propose":
-      handleProposal(raft, message);
-      return;
-    case "readIndex":
-      handleReadIndex(raft, { from: message.from, context: message.context ?? "" });
-      return;
-    default:
-      break;
-  }
-  // The remaining message types concern one member's progress.
-  const progress = raft.tracker.progress.get(message.from);
-  if (progress === undefined) return;
-  switch (message.type) {
-    case "appendResponse":
-      progress.recentActive = true;
-      if (message.reject === true) handleRejection(raft, progress, message);
-      else handleAcknowledgement(raft, progress, message);
-      break;
-    case "heartbeatResponse":
-      handleHeartbeatResponse(raft, progress, message);
-      break;
-    case "snapshotStatus":
-      handleSnapshotStatus(progress, message.reject !== true);
-      break;
-    case "unreachable":
-      // The in-flight appends were probably lost.
-      if (progress.state === "replicate") progress.becomeProbe();
-      break;
-    case "transferLeader":
-      handleTransfer(raft, progress, message.from);
-      break;
-    default:
-      break;
-  }
-}
-
 /**
- * Steps down if no quorum has responded for an election timeout, so that clients do not wait for a leader that cannot
- * commit.
+ * One term of a Raft member's leadership. The object is dropped when the member steps down, so nothing that it knows
+ * can leak into another term. Events only record facts; `reconcile` draws all conclusions from them.
  */
-function checkQuorum(raft: RaftState): void {
-  if (!raft.tracker.isQuorumActive()) {
-    raft.trace("stepped down to follower since quorum is not active");
-    raft.becomeFollower(raft.term, 0);
-    return;
-  }
-  for (const [id, progress] of raft.tracker.progress) {
-    if (id !== raft.id) progress.recentActive = false;
-  }
-}
 
-function handleProposal(raft: RaftState, message: Message): void {
-  const entries = message.entries ?? [];
-  if (entries.length === 0) throw new ProposalDroppedError("the proposal has no entries");
-  if (!raft.tracker.progress.has(raft.id)) throw new ProposalDroppedError("this leader has been removed");
-  if (raft.transferTarget !== 0) {
-    throw new ProposalDroppedError(`leadership is being transferred to ${raft.transferTarget.toString(16)}`);
-  }
-  const pendingBefore = raft.pendingConfIndex;
-  const accepted = entries.map((entry, position): Entry => {
-    if (entry.confChange === undefined) return entry;
-    const reason = validateConfChange(raft, entry.confChange);
-    if (reason === undefined) {
-      // Set this immediately, so that a second change in the same message is rejected.
-      raft.pendingConfIndex = raft.log.lastIndex() + position + 1;
-      return entry;
-    }
-    // Replace the change with an empty entry, so that the other entries are appended as proposed.
-    raft.trace(`ignoring conf change: ${reason}`);
-    return { index: 0, term: 0, type: "normal", data: new Uint8Array(0) };
-  });
-  if (!raft.appendEntries(accepted)) {
-    raft.pendingConfIndex = pendingBefore;
-    throw new ProposalDroppedError("too much uncommitted data");
-  }
-  broadcastAppend(raft);
-}
+import { hasQuorum, isJoint, isMember, isVoter, membersOf, validateChange } from "./configuration.ts";
+import type { Member } from "./member.ts";
+import { ReadRounds } from "./read-rounds.ts";
+import { Replicator } from "./replicator.ts";
+import { ProposalDroppedError } from "./types.ts";
+import type { ConfChange, Entry, MemberProgress, NodeId } from "./types.ts";
 
-function handleRejection(raft: RaftState, progress: Progress, message: Message): void {
-  const hint = message.rejectHint ?? 0;
-  const hintTerm = message.logTerm ?? 0;
-  // Up to `hint`, the follower has no term above `hintTerm`, so the leader's entries with higher terms cannot match.
-  const probe = hintTerm > 0 ? raft.log.findConflictByTerm(hint, hintTerm).index : hint;
-  if (!progress.reject(message.index ?? 0, probe)) return;
-  if (progress.state === "replicate") progress.becomeProbe();
-  sendAppend(raft, message.from, "evenIfEmpty");
-}
+const noData = new Uint8Array(0);
 
-/** Handles an acknowledgement from a follower or from the leader's own storage. */
-function handleAcknowledgement(raft: RaftState, progress: Progress, message: Message): void {
-  const { from } = message;
-  const index = message.index ?? 0;
-  if (index > raft.log.lastIndex()) {
-    // No follower can match more entries than its leader has. Counting this could commit entries that are on no disk.
-    raft.trace(
-      `ignored an acknowledgement of ${index} from ${from.toString(16)}: the index is beyond the end of the log`,
+export class Leader {
+  /** One for each other member of the configuration. */
+  readonly replicators = new Map<NodeId, Replicator>();
+  readonly reads: ReadRounds;
+  readonly #member: Member;
+  /** The index of the empty entry that opens this term. Exactly the entries from here on are this leader's own. */
+  readonly #firstOwnIndex: number;
+  /** The data size of this leader's own entries that it has not applied yet. */
+  #backlogBytes = 0;
+  #ticksSinceHeartbeat = 0;
+  #ticksSinceQuorumCheck = 0;
+  /** The leadership transfer in progress. Its target is another voter. The log does not grow, so the target catches up. */
+  #transfer: { target: NodeId; ticks: number; isRequested: boolean } | undefined;
+
+  constructor(member: Member) {
+    this.#member = member;
+    this.reads = new ReadRounds(member);
+    this.#appendData(noData);
+    this.#firstOwnIndex = member.log.lastIndex;
+    this.#addReplicators(Infinity);
+    member.trace(`became leader at term ${member.term}`);
+  }
+
+  get progress(): Map<NodeId, MemberProgress> {
+    const { configuration, writes } = this.#member;
+    const own: MemberProgress = { match: writes.durableIndex, state: "streaming", isResponsive: true };
+    return new Map(membersOf(configuration).map((id) => [id, this.replicators.get(id)?.progress ?? own]));
+  }
+
+  /** Commits, confirms and sends whatever the events since the last call have made possible. */
+  reconcile(): void {
+    this.#commit();
+    // Whichever member leads completes a joint change (Ongaro's thesis, section 4.3).
+    if (isJoint(this.#member.configuration) && this.#changeBlocker === undefined)
+      this.proposeChange({ changes: [] });
+    for (const replicator of this.replicators.values()) replicator.sendMissing();
+    this.reads.respondToConfirmed();
+    this.#sendHeartbeats();
+    this.#requestTakeover();
+  }
+
+  /** Returns false if no quorum has responded for an election timeout. The leader must then step down (section 6.2). */
+  tick(extraTicks: number): boolean {
+    const { configuration, options } = this.#member;
+    this.#ticksSinceHeartbeat++;
+    for (const replicator of this.replicators.values()) replicator.tick();
+    // A transfer's target may need two flushes and a round trip to catch up.
+    const transferTicks = options.electionTicks + 3 * extraTicks;
+    if (this.#transfer !== undefined && ++this.#transfer.ticks >= transferTicks) this.#transfer = undefined;
+    const ticks = ++this.#ticksSinceQuorumCheck;
+    if (ticks < options.electionTicks + extraTicks) return true;
+    this.#ticksSinceQuorumCheck = 0;
+    return hasQuorum(
+      configuration,
+      (id) => id === options.id || this.replicators.get(id)?.hasRespondedWithin(ticks) === true,
     );
-    return;
-  }
-  const hasAdvanced = progress.acknowledge(index);
-  // A duplicate acknowledgement still lets a probed follower resume replication.
-  if (!hasAdvanced && !(progress.match === index && progress.state === "probe")) return;
-
-  if (progress.state === "probe") {
-    progress.becomeReplicate();
-  } else if (progress.state === "snapshot" && progress.match + 1 >= raft.log.firstIndex()) {
-    // The follower can continue from the log, regardless of where it got its state.
-    progress.becomeProbe();
-    progress.becomeReplicate();
-  } else if (progress.state === "replicate") {
-    progress.inflights.freeUpTo(index);
   }
 
-  if (raft.log.maybeCommit(raft.tracker.committedIndex(), raft.term)) {
-    releaseEarlyReads(raft);
-    broadcastAppend(raft);
-  } else if (from !== raft.id && progress.canBumpCommit(raft.log.committed)) {
-    sendAppend(raft, from, "evenIfEmpty");
+  propose(data: Uint8Array): void {
+    if (this.#transfer !== undefined) throw new ProposalDroppedError("leadership is being transferred");
+    if (
+      this.#backlogBytes > 0 &&
+      this.#backlogBytes + data.length > this.#member.options.limits.backlogBytes
+    ) {
+      throw new ProposalDroppedError("too much uncommitted data");
+    }
+    this.#appendData(data);
   }
-  if (from === raft.id) return;
-  // The window may now have space for several messages.
-  while (sendAppend(raft, from, "entriesOnly"));
-  continueTransfer(raft, progress, from);
-}
 
-function handleHeartbeatResponse(raft: RaftState, progress: Progress, message: Message): void {
-  progress.recentActive = true;
-  progress.appendsPaused = false;
-  // Also send to a probed follower that is up to date, because its response returns it to "replicate".
-  if (progress.match < raft.log.lastIndex() || progress.state === "probe") {
-    sendAppend(raft, message.from, "evenIfEmpty");
+  proposeChange(confChange: ConfChange): void {
+    const { configuration, log, term } = this.#member;
+    // An invalid change would stop every member once it is committed.
+    const problem = this.#changeBlocker ?? validateChange(configuration, confChange);
+    if (problem !== undefined) throw new ProposalDroppedError(problem);
+    log.put({ index: log.lastIndex + 1, term, type: "confChange", data: noData, confChange });
   }
-  continueTransfer(raft, progress, message.from);
-  handleReadRoundResponse(raft, message);
-}
 
-function handleSnapshotStatus(progress: Progress, delivered: boolean): void {
-  if (progress.state !== "snapshot") return;
-  // A failed snapshot gives no information about the follower's log.
-  if (!delivered) progress.pendingSnapshot = 0;
-  progress.becomeProbe();
-  // After a success, wait for the acknowledgement. After a failure, wait for a heartbeat before retrying.
-  progress.appendsPaused = true;
-}
+  /** Replaces a transfer to another voter. A transfer to the leader itself only cancels. */
+  transferTo(target: NodeId): void {
+    const member = this.#member;
+    if (!isVoter(member.configuration, target) || target === this.#transfer?.target) return;
+    this.#transfer = target === member.id ? undefined : { target, ticks: 0, isRequested: false };
+    this.replicators.get(target)?.checkForLoss();
+    member.trace(`transfers leadership to ${target.toString(16)}`);
+  }
 
-function handleTransfer(raft: RaftState, progress: Progress, target: NodeId): void {
-  if (progress.isLearner || target === raft.transferTarget) return;
-  raft.transferTarget = 0;
-  if (target === raft.id) return;
-  raft.trace(`started to transfer leadership to ${target.toString(16)}`);
-  // The transfer must finish within one election timeout. See `Raft.tick`.
-  raft.electionElapsed = 0;
-  raft.transferTarget = target;
-  if (progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, target);
-  else sendAppend(raft, target, "evenIfEmpty");
-}
+  onHeartbeatResponse(from: NodeId, context: string): void {
+    this.replicators.get(from)?.onHeartbeatResponse();
+    this.reads.onEcho(from, context);
+    // The target is still a follower. It ignores the request until it has applied all membership changes.
+    if (from === this.#transfer?.target) this.#transfer.isRequested = false;
+  }
 
-/** The request is repeated, because a target ignores it until it has applied all membership changes. */
-function continueTransfer(raft: RaftState, progress: Progress, from: NodeId): void {
-  if (from === raft.transferTarget && progress.match === raft.log.lastIndex()) sendTimeoutNow(raft, from);
-}
+  onApplied(entries: readonly Entry[]): void {
+    for (const { index, data } of entries)
+      if (index >= this.#firstOwnIndex) this.#backlogBytes -= data.length;
+  }
 
-function sendTimeoutNow(raft: RaftState, to: NodeId): void {
-  raft.send({ type: "timeoutNow", to, from: raft.id });
+  onConfigurationChange(): void {
+    const { configuration } = this.#member;
+    for (const id of this.replicators.keys()) if (!isMember(configuration, id)) this.replicators.delete(id);
+    // A new member counts as responsive, because the next quorum check may come before its first response.
+    this.#addReplicators(0);
+    if (this.#transfer !== undefined && !isVoter(configuration, this.#transfer.target))
+      this.#transfer = undefined;
+  }
+
+  /** Until this holds, earlier leaders may have committed more than this one knows, and its entries can be replaced. */
+  get #hasCommittedOwnEntry(): boolean {
+    return this.#member.log.commitIndex >= this.#firstOwnIndex;
+  }
+
+  /** Why no membership change may be appended now. Only the quorums of consecutive configurations surely overlap. */
+  get #changeBlocker(): string | undefined {
+    const { log } = this.#member;
+    if (this.#transfer !== undefined) return "leadership is being transferred";
+    // Otherwise a member that holds a competing change from an earlier leader could still be elected.
+    if (!this.#hasCommittedOwnEntry) return "this leader has not committed an entry of its term yet";
+    return log.hasUnappliedChange(log.lastIndex) ? "another membership change is in progress" : undefined;
+  }
+
+  /** The leader writes in parallel with its followers, and counts only what it has flushed (section 10.2.1). */
+  #durableIndexOf(id: NodeId): number {
+    return id === this.#member.id
+      ? this.#member.writes.durableIndex
+      : (this.replicators.get(id)?.matchIndex ?? 0);
+  }
+
+  /** The highest index that a quorum has stored is where one member's stored part ends, so only those are tested. */
+  #commit(): void {
+    this.#commitIfOnQuorum(this.#member.writes.durableIndex);
+    for (const { matchIndex } of this.replicators.values()) this.#commitIfOnQuorum(matchIndex);
+  }
+
+  #commitIfOnQuorum(index: number): void {
+    const { configuration, log } = this.#member;
+    // An entry of an earlier term can be overwritten even though a quorum has it (section 3.6.2).
+    if (index <= log.commitIndex || index < this.#firstOwnIndex) return;
+    if (hasQuorum(configuration, (id) => this.#durableIndexOf(id) >= index)) log.commit(index);
+  }
+
+  /** Reads wait for the open round or the periodic heartbeat, so they add at most one broadcast per round trip. */
+  #sendHeartbeats(): void {
+    const isDue = this.#ticksSinceHeartbeat >= this.#member.options.heartbeatTicks;
+    if (isDue) this.#ticksSinceHeartbeat = 0;
+    const mayBeginRound = this.#hasCommittedOwnEntry && (isDue || !this.reads.hasOpenRound);
+    const hasBegunRound = mayBeginRound && this.reads.begin();
+    if (!isDue && !hasBegunRound) return;
+    for (const replicator of this.replicators.values()) replicator.sendHeartbeat(this.reads.heartbeatContext);
+  }
+
+  /** Asks the target of a transfer to campaign, once it has the whole log (section 3.10). */
+  #requestTakeover(): void {
+    const transfer = this.#transfer;
+    if (transfer === undefined || transfer.isRequested) return;
+    if (this.#durableIndexOf(transfer.target) < this.#member.log.lastIndex) return;
+    transfer.isRequested = true;
+    this.#member.send(transfer.target, { type: "timeoutNow" });
+  }
+
+  #appendData(data: Uint8Array): void {
+    const { log, term } = this.#member;
+    log.put({ index: log.lastIndex + 1, term, type: "normal", data });
+    this.#backlogBytes += data.length;
+  }
+
+  #addReplicators(silentTicks: number): void {
+    const member = this.#member;
+    for (const id of membersOf(member.configuration)) {
+      if (id !== member.id && !this.replicators.has(id))
+        this.replicators.set(id, new Replicator(member, id, silentTicks));
+    }
+  }
 }

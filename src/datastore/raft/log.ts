@@ -1,230 +1,161 @@
 /**
- * Presents the durable entries in `RaftStorage` and the unstable tail as one log, and tracks the commit and apply
- * indexes. It does not deal with members or messages.
+ * A Raft member's log, as it will be once all queued writes are complete, and how much of it is committed and applied.
  *
- * Invariant: applied <= applying <= committed <= lastIndex.
+ * Invariant: applied index <= commit index <= last index. Terms never decrease along the log.
  */
 
 import { assert } from "#lib/base/assert.ts";
-import { entriesBytes, limitEntries } from "./entry-size.ts";
-import { Unstable } from "./unstable.ts";
-import { CompactedError, UnavailableError } from "./types.ts";
-import type { Entry, RaftStorage, Snapshot } from "./types.ts";
+import type { Entry, RaftOptions, Snapshot, StoredLog } from "./types.ts";
+import type { WriteQueue } from "./write-queue.ts";
 
 export class RaftLog {
-  readonly unstable: Unstable;
-  /** The highest index known to be durable on a quorum. */
-  committed: number;
-  /** The highest index passed to the application for applying. */
-  applying: number;
-  /** The highest index reported as applied. */
-  applied: number;
-  readonly #storage: RaftStorage;
-  readonly #maxApplyingBytes: number;
-  #applyingBytes = 0;
-  /** True if the apply backlog is at its limit. No more entries are returned until the application reports progress. */
-  #applyingPaused = false;
+  readonly #stored: StoredLog;
+  readonly #writes: WriteQueue;
+  readonly #batchBytes: number;
+  /** The position of the last snapshot received. It hides the stored entries even before it is written. */
+  #snapshot = { index: 0, term: 0 };
+  #lastIndex: number;
+  /** Entries up to here are durable on a quorum, though perhaps not locally, and never change. Never decreases. */
+  #commitIndex: number;
+  /** The application's state includes the entries up to here, or will once `#snapshot` is written. Never decreases. */
+  #appliedIndex: number;
+  /** The batch that the application is applying. It follows `#appliedIndex`, and is committed and durable locally. */
+  #applying: Entry[] = [];
+  /** The indexes of all membership changes above `#appliedIndex`, in ascending order. */
+  #changeIndexes: number[] = [];
 
-  constructor(storage: RaftStorage, maxApplyingBytes: number) {
-    this.#storage = storage;
-    this.#maxApplyingBytes = maxApplyingBytes;
-    this.unstable = new Unstable(storage.lastIndex() + 1);
-    this.committed = storage.firstIndex() - 1;
-    this.applying = this.committed;
-    this.applied = this.committed;
-  }
-
-  firstIndex(): number {
-    return this.unstable.firstIndex() ?? this.#storage.firstIndex();
-  }
-
-  lastIndex(): number {
-    return this.unstable.lastIndex() ?? this.#storage.lastIndex();
-  }
-
-  lastTerm(): number {
-    return this.term(this.lastIndex());
-  }
-
-  /** Throws CompactedError or UnavailableError outside of [firstIndex - 1, lastIndex]. */
-  term(index: number): number {
-    const unstableTerm = this.unstable.term(index);
-    if (unstableTerm !== undefined) return unstableTerm;
-    if (index + 1 < this.firstIndex()) throw new CompactedError(`entry ${index} is compacted`);
-    if (index > this.lastIndex()) throw new UnavailableError(`entry ${index} is beyond the log`);
-    return this.#storage.term(index);
-  }
-
-  /** Returns undefined if the entry is compacted or beyond the log. */
-  termIfKnown(index: number): number | undefined {
-    // This case is frequent, so avoid the cost of throwing an error.
-    if (index > this.lastIndex()) return undefined;
-    try {
-      return this.term(index);
-    } catch (error) {
-      if (error instanceof CompactedError || error instanceof UnavailableError) return undefined;
-      throw error;
+  constructor({ storedLog, recovered, limits }: RaftOptions, writes: WriteQueue) {
+    this.#stored = storedLog;
+    this.#writes = writes;
+    this.#batchBytes = limits.batchBytes;
+    this.#lastIndex = storedLog.lastIndex;
+    // Applied entries are committed, even if the latest commit index was not flushed.
+    this.#commitIndex = this.#appliedIndex = recovered.appliedIndex;
+    this.commit(recovered.hardState.commit);
+    for (let scanned = this.#appliedIndex; scanned < this.#lastIndex;) {
+      for (const { index, type } of this.batchAfter(scanned)) {
+        if (type === "confChange") this.#changeIndexes.push(index);
+        scanned = index;
+      }
     }
   }
 
-  matchesTerm(index: number, term: number): boolean {
-    return this.termIfKnown(index) === term;
+  /** The index of the last discarded entry, whose term is still known. It is at most the applied index. */
+  get baseIndex(): number {
+    return Math.max(this.#snapshot.index, this.#stored.firstIndex - 1);
+  }
+
+  get lastIndex(): number {
+    return this.#lastIndex;
+  }
+
+  get commitIndex(): number {
+    return this.#commitIndex;
+  }
+
+  get isApplying(): boolean {
+    return this.#applying.length > 0;
+  }
+
+  get isInstallingSnapshot(): boolean {
+    return this.#writes.durableIndex < this.#snapshot.index;
+  }
+
+  hasUnappliedChange(upTo: number): boolean {
+    return this.#changeIndexes.some((index) => index <= upTo);
+  }
+
+  /** Whether the log has this entry, or starts right after it. */
+  has(index: number, term: number): boolean {
+    return index >= this.baseIndex && index <= this.#lastIndex && this.termAt(index) === term;
+  }
+
+  termAt(index: number): number {
+    assert(index >= this.baseIndex && index <= this.#lastIndex, "the index must be within the log");
+    if (index === this.#snapshot.index) return this.#snapshot.term;
+    return this.#writes.unflushedEntry(index)?.term ?? this.#stored.term(index);
+  }
+
+  /** Positive if this log is newer than one that ends at this entry, negative if older (Ongaro's thesis, 3.6.1). */
+  compareTo(index: number, term: number): number {
+    return this.termAt(this.#lastIndex) - term || this.#lastIndex - index;
   }
 
   /**
-   * Returns true if a log that ends at (index, term) is at least as up to date as this one (the Raft paper, section
-   * 5.4.1).
+   * Another log has `term` at `index`, and so no higher term before it. Returns the highest index up to `index` at
+   * which the two logs can be equal. A result below `baseIndex` means that they share none of the remaining entries.
    */
-  isUpToDate(index: number, term: number): boolean {
-    const localTerm = this.lastTerm();
-    return term > localTerm || (term === localTerm && index >= this.lastIndex());
-  }
-
-  /** Returns the entries from `low` on, with the limits and errors of `slice`. */
-  entriesFrom(low: number, maxBytes: number): Entry[] {
-    return low > this.lastIndex() ? [] : this.slice(low, this.lastIndex() + 1, maxBytes);
-  }
-
-  /** Returns the entries in [low, high) that fit in `maxBytes`, but always the first. Throws CompactedError. */
-  slice(low: number, high: number, maxBytes: number): Entry[] {
-    assert(low <= high && high <= this.lastIndex() + 1, "the slice must be within the log");
-    if (low < this.firstIndex()) throw new CompactedError(`entry ${low} is compacted`);
-    if (low === high) return [];
-    const { offset } = this.unstable;
-    if (low >= offset) return limitEntries(this.unstable.slice(low, high), maxBytes);
-    const middle = Math.min(high, offset);
-    const stable = this.#storage.entries(low, middle, maxBytes);
-    assert(stable.length > 0, "storage must return at least one entry");
-    // Storage reached the size limit, or the range has no unstable entries.
-    if (stable.length < middle - low || high <= offset) return stable;
-    const remainingBytes = maxBytes - entriesBytes(stable);
-    if (remainingBytes <= 0) return stable;
-    const rest = limitEntries(this.unstable.slice(offset, high), remainingBytes);
-    if (rest.length === 1 && entriesBytes(rest) > remainingBytes) return stable;
-    return [...stable, ...rest];
-  }
-
-  /** Appends entries, overwriting uncommitted ones if they overlap. Returns the new last index. */
-  append(entries: readonly Entry[]): number {
-    const first = entries[0];
-    if (first !== undefined) {
-      assert(first.index > this.committed, "a committed entry must not be overwritten");
-      this.unstable.truncateAndAppend(entries);
+  lastPossibleMatch(index: number, term: number): number {
+    let low = this.baseIndex;
+    let high = Math.min(index, this.#lastIndex);
+    while (low <= high) {
+      const middle = low + Math.floor((high - low) / 2);
+      if (this.termAt(middle) > term) high = middle - 1;
+      else low = middle + 1;
     }
-    return this.lastIndex();
+    return high;
   }
 
-  /**
-   * On a follower, appends `entries` after (previousIndex, previousTerm) and advances to the leader's commit index.
-   * Returns the last index that is now known to match, or undefined if the previous entry does not match.
-   */
-  maybeAppend(
-    previousIndex: number,
-    previousTerm: number,
-    entries: readonly Entry[],
-    leaderCommit: number,
-  ): number | undefined {
-    if (!this.matchesTerm(previousIndex, previousTerm)) return undefined;
-    const lastNew = previousIndex + entries.length;
-    // Append only from the first conflict, so that a delayed short append does not truncate later entries.
-    const from = entries.findIndex((entry) => !this.matchesTerm(entry.index, entry.term));
-    if (from >= 0) this.append(entries.slice(from));
-    this.commitTo(Math.min(leaderCommit, lastNew));
-    return lastNew;
-  }
-
-  /**
-   * Returns the highest index up to `index` whose term is at most `term`, together with that entry's term. This lets
-   * the leader and the follower skip whole terms when they search for the last matching entry. The returned term is 0
-   * if it is unknown, in which case the index may match.
-   */
-  findConflictByTerm(index: number, term: number): { index: number; term: number } {
-    for (let candidate = index; candidate > 0; candidate--) {
-      const localTerm = this.termIfKnown(candidate);
-      if (localTerm === undefined) return { index: candidate, term: 0 };
-      if (localTerm <= term) return { index: candidate, term: localTerm };
+  /** Returns the first entries in (index, upTo]: at least one, unless the range is empty. */
+  batchAfter(index: number, upTo = this.#lastIndex): Entry[] {
+    const storedUpTo = Math.min(upTo, this.#writes.durableIndex);
+    if (index < storedUpTo) return this.#stored.entries(index + 1, storedUpTo + 1, this.#batchBytes);
+    const batch: Entry[] = [];
+    for (let next = index + 1, bytes = 0; next <= upTo; next++) {
+      const entry = this.#writes.unflushedEntry(next);
+      assert(entry !== undefined, "an entry must be stored or queued");
+      bytes += entry.data.length;
+      if (bytes > this.#batchBytes && batch.length > 0) break;
+      batch.push(entry);
     }
-    return { index: 0, term: 0 };
+    return batch;
   }
 
-  /**
-   * Commits `index` if its entry has `term`. A leader counts replicas only for entries of its own term (the Raft paper,
-   * section 5.4.2).
-   */
-  maybeCommit(index: number, term: number): boolean {
-    if (index <= this.committed || !this.matchesTerm(index, term)) return false;
-    this.commitTo(index);
-    return true;
+  /** Makes `entry` the last entry. Existing entries from its index on are discarded. */
+  put(entry: Entry): void {
+    assert(entry.index > this.#commitIndex, "a committed entry must not be overwritten");
+    assert(entry.index <= this.#lastIndex + 1, "the log must not have gaps");
+    if (entry.index <= this.#lastIndex) {
+      this.#writes.discardAfter(entry.index - 1);
+      this.#changeIndexes = this.#changeIndexes.filter((index) => index < entry.index);
+    }
+    this.#writes.addEntry(entry);
+    this.#lastIndex = entry.index;
+    if (entry.type === "confChange") this.#changeIndexes.push(entry.index);
   }
 
-  /** Never decreases the commit index. */
-  commitTo(index: number): void {
-    if (index <= this.committed) return;
+  replaceWith(snapshot: Snapshot): void {
+    this.#writes.addSnapshot(snapshot);
+    this.#snapshot = snapshot.metadata;
+    this.#lastIndex = this.#commitIndex = this.#appliedIndex = snapshot.metadata.index;
+    this.#changeIndexes = [];
+  }
+
+  /** Records that the entries up to `index` are committed. */
+  commit(index: number): void {
     assert(
-      index <= this.lastIndex(),
+      index <= this.#lastIndex,
       "the commit index must be within the log; the log may have lost entries",
     );
-    this.committed = index;
+    this.#commitIndex = Math.max(this.#commitIndex, index);
   }
 
-  hasNextOrInProgressSnapshot(): boolean {
-    return this.unstable.snapshot !== undefined;
-  }
-
-  hasNextOrInProgressEntries(): boolean {
-    return this.unstable.entries.length > 0;
-  }
-
-  hasNextCommittedEntries(allowUnstable: boolean): boolean {
-    return this.#canApply() && this.applying < this.#appliableIndex(allowUnstable);
-  }
-
-  /** Returns the committed entries to apply next. `allowUnstable` includes entries that are not yet durable locally. */
-  nextCommittedEntries(allowUnstable: boolean): Entry[] {
-    if (!this.hasNextCommittedEntries(allowUnstable)) return [];
-    const availableBytes = this.#maxApplyingBytes - this.#applyingBytes;
-    return this.slice(this.applying + 1, this.#appliableIndex(allowUnstable) + 1, availableBytes);
-  }
-
-  /** Records that the entries up to `index`, with a total size of `bytes`, were passed to the application. */
-  acceptApplying(index: number, bytes: number, allowUnstable: boolean): void {
-    assert(
-      index > this.applying && index <= this.committed,
-      "only committed entries may be applied, and only once",
+  /** Returns the next batch to apply. It is durable locally, so a crash cannot leave the state ahead of the log. */
+  startApplying(): Entry[] {
+    if (this.isApplying) return [];
+    this.#applying = this.batchAfter(
+      this.#appliedIndex,
+      Math.min(this.#commitIndex, this.#writes.durableIndex),
     );
-    this.applying = index;
-    this.#applyingBytes += bytes;
-    this.#applyingPaused =
-      this.#applyingBytes >= this.#maxApplyingBytes || index < this.#appliableIndex(allowUnstable);
+    return this.#applying;
   }
 
-  appliedTo(index: number, bytes: number): void {
-    assert(
-      index >= this.applied && index <= this.committed,
-      "the applied index must not decrease or exceed the commit index",
-    );
-    this.applied = index;
-    this.applying = Math.max(this.applying, index);
-    this.#applyingBytes = Math.max(0, this.#applyingBytes - bytes);
-    this.#applyingPaused = this.#applyingBytes >= this.#maxApplyingBytes;
-  }
-
-  /** Returns the latest snapshot. Throws SnapshotTemporarilyUnavailableError. */
-  snapshot(): Snapshot {
-    return this.unstable.snapshot ?? this.#storage.snapshot();
-  }
-
-  restore(snapshot: Snapshot): void {
-    this.committed = snapshot.metadata.index;
-    this.unstable.restore(snapshot);
-  }
-
-  // A pending snapshot must be installed first, because later entries apply to its state.
-  #canApply(): boolean {
-    return !this.#applyingPaused && !this.hasNextOrInProgressSnapshot();
-  }
-
-  #appliableIndex(allowUnstable: boolean): number {
-    return allowUnstable ? this.committed : Math.min(this.committed, this.unstable.offset - 1);
+  /** Marks the current batch as applied, and returns it. */
+  finishApplying(): Entry[] {
+    const batch = this.#applying;
+    this.#applying = [];
+    this.#appliedIndex += batch.length;
+    this.#changeIndexes = this.#changeIndexes.filter((index) => index > this.#appliedIndex);
+    return batch;
   }
 }

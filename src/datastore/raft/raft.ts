@@ -1,172 +1,212 @@
 /**
- * The Raft state machine of one member. It receives messages and ticks, applies the term rules that hold in every role,
- * and dispatches to `leader.ts`, `candidate.ts` or `follower.ts`. It has no I/O, clock or randomness of its own.
+ * One member of a Raft cluster, without I/O, a clock or randomness of its own. The application reports events, and then
+ * calls `takeWork` until nothing is left to do. Events that are reported together share their messages and their write.
  */
 
-import { stepCandidate } from "./candidate.ts";
-import { handleVoteRequest, learnCommit, startElection, transferContext } from "./election.ts";
-import { entriesBytes, payloadBytes } from "./entry-size.ts";
-import { stepFollower } from "./follower.ts";
-import { stepLeader } from "./leader.ts";
-import { restoreConfiguration } from "./membership.ts";
-import { RaftState, isVoteRequest } from "./raft-state.ts";
-import type { Entry, Message, RaftConfig, Snapshot, ConfChange } from "./types.ts";
+import { assert } from "#lib/base/assert.ts";
+import { isMember, isVoter, nextConfiguration } from "./configuration.ts";
+import { Election } from "./election.ts";
+import { replicateFromLeader } from "./follower.ts";
+import { Leader } from "./leader.ts";
+import { Member } from "./member.ts";
 import { ProposalDroppedError } from "./types.ts";
+import type {
+  ConfChange,
+  ConfState,
+  Message,
+  NodeId,
+  RaftOptions,
+  RaftRole,
+  RaftStatus,
+  Work,
+  Write,
+} from "./types.ts";
 
-export class Raft extends RaftState {
-  constructor(config: RaftConfig) {
-    super(config);
-    const { hardState, confState } = config.storage.initialState();
-    restoreConfiguration(this, confState);
-    this.term = hardState.term;
-    this.vote = hardState.vote;
-    // Applied entries are committed, even if the latest commit index was not flushed.
-    this.log.commitTo(Math.max(hardState.commit, config.applied));
-    if (config.applied > 0) this.log.appliedTo(config.applied, 0);
-    this.becomeFollower(this.term, 0);
+export class Raft {
+  /** The application may read this state, but must not change it. */
+  readonly member: Member;
+  readonly #election: Election;
+  /** Defined exactly while `member.leader` is this member, which is then a voter with a durable term. */
+  #leader: Leader | undefined;
+
+  constructor(options: RaftOptions) {
+    assert(options.id > 0, "id must be positive");
+    assert(options.heartbeatTicks > 0, "heartbeatTicks must be positive");
+    assert(
+      options.electionTicks > options.heartbeatTicks,
+      "electionTicks must be greater than heartbeatTicks",
+    );
+    this.member = new Member(options);
+    this.#election = new Election(this.member);
   }
 
-  /** Advances the logical clock by one tick. */
-  tick(): void {
-    if (this.role === "leader") this.#tickLeader();
-    // The election timeout starts when this member's vote is delivered.
-    else if (!this.isFlushingVote) this.#tickElection();
+  get role(): RaftRole {
+    return this.#leader === undefined ? this.#election.role : "leader";
   }
 
-  #tickElection(): void {
-    if (++this.electionElapsed < this.randomizedElectionTicks + this.extraElectionTicks) return;
-    if (!this.isPromotable) return;
-    this.electionElapsed = 0;
-    this.step({ type: "hup", to: this.id, from: this.id });
+  status(): RaftStatus {
+    const { term, leader, log, configuration: confState } = this.member;
+    const progress = this.#leader?.progress ?? new Map<NodeId, never>();
+    return { term, role: this.role, leader, commitIndex: log.commitIndex, confState, progress };
   }
 
-  #tickLeader(): void {
-    this.heartbeatElapsed++;
-    // A transfer's target may need two flushes and a round trip to catch up.
-    const extraTicks = this.extraElectionTicks * (this.transferTarget === 0 ? 1 : 3);
-    if (++this.electionElapsed >= this.config.electionTicks + extraTicks) {
-      this.electionElapsed = 0;
-      if (this.config.checkQuorum) this.step({ type: "checkQuorum", to: this.id, from: this.id });
-      // Abort a leadership transfer that did not finish within an election timeout.
-      if (this.role === "leader") this.transferTarget = 0;
-    }
-    if (this.role === "leader" && this.heartbeatElapsed >= this.config.heartbeatTicks) {
-      this.heartbeatElapsed = 0;
-      this.step({ type: "beat", to: this.id, from: this.id });
-    }
+  /** Acts on the events so far. Returns undefined if that leaves no work for the application. */
+  takeWork(): Work | undefined {
+    if (this.#election.decide()) this.#leader = new Leader(this.member);
+    this.#leader?.reconcile();
+    const { term, vote, log, writes, outbox, confirmedReads } = this.member;
+    const write = writes.issue({ term, vote, commit: log.commitIndex }, log.lastIndex);
+    const toApply = log.startApplying();
+    if (write === undefined && outbox.length + toApply.length + confirmedReads.length === 0) return undefined;
+    return { messages: outbox.splice(0), write, toApply, reads: confirmedReads.splice(0) };
   }
 
-  /** Processes a message. Throws ProposalDroppedError if it is a proposal that is rejected. */
-  step(message: Message): void {
-    const term = message.term ?? 0;
-    learnCommit(this, message);
-    if (term > this.term && !this.#acceptHigherTerm(message, term)) return;
-    // Local messages and forwarded requests carry no term.
-    if (term > 0 && term < this.term) {
-      this.#handleLowerTerm(message);
-      return;
-    }
-    switch (message.type) {
-      case "hup":
-        startElection(this, this.config.preVote ? "preVote" : "election");
+  /** Advances the clock. `extraElectionTicks` extends the election timeout, for slow disks and links. */
+  tick(extraElectionTicks = 0): void {
+    if (this.#leader === undefined) this.#election.tick(extraElectionTicks);
+    else if (!this.#leader.tick(extraElectionTicks)) this.#stepDown("no quorum responds");
+  }
+
+  /** Processes a peer's message that has passed `validateMessage`. Throws if it proves that the log has lost entries. */
+  receive(message: Message): void {
+    const { member } = this;
+    const { type, from, context = "", index = 0 } = message;
+    switch (type) {
+      case "append":
+      case "heartbeat":
+      case "snapshot":
+        this.#receiveFromLeader(message);
         break;
-      case "storageAppendResponse":
-        if (message.index !== undefined) this.log.unstable.stableTo(message.index, message.logTerm ?? 0);
-        if (message.snapshot !== undefined) this.#snapshotApplied(message.snapshot);
+      case "appendResponse":
+      case "heartbeatResponse":
+      case "voteResponse":
+      case "preVoteResponse":
+        // The term of a removed member must not depose the leader.
+        if (isMember(member.configuration, from)) this.#receiveResponse(message);
         break;
-      case "storageApplyResponse":
-        this.#entriesApplied(message.entries ?? []);
+      case "preVote":
+        if (!this.#election.isDisruptive(message)) this.#election.onPreVoteRequest(message);
         break;
       case "vote":
-      case "preVote":
-        handleVoteRequest(this, message);
+        if (!this.#election.isDisruptive(message) && this.#joinTerm(message))
+          this.#election.onVoteRequest(message);
         break;
-      default:
-        this.#stepRole(message);
+      case "timeoutNow":
+        if (this.#joinTerm(message) && this.role === "follower") this.#election.takeOver();
+        break;
+      case "readIndex":
+        this.#leader?.reads.request(from, context);
+        break;
+      case "readIndexResponse":
+        if (this.#joinTerm(message)) member.confirmedReads.push({ index, context });
+        break;
+      case "reserved":
+        break;
     }
   }
 
-  #stepRole(message: Message): void {
-    if (this.role === "leader") stepLeader(this, message);
-    else if (this.role === "follower") stepFollower(this, message);
-    else stepCandidate(this, message);
+  /** Appends an entry on the leader, or throws ProposalDroppedError. An accepted proposal can still be lost. */
+  propose(data: Uint8Array): void {
+    this.#requireLeader().propose(data);
   }
 
-  /** Returns false if the message is to be ignored. */
-  #acceptHigherTerm(message: Message, term: number): boolean {
-    const { type, from } = message;
-    if (isVoteRequest(message)) {
-      // A member that cannot reach the leader must not depose it while others still can (Ongaro's thesis, section
-      // 4.2.3). This does not apply to a vote request from the leader itself, because that leader has stepped down.
-      const hasActiveLeader =
-        this.config.checkQuorum &&
-        this.leader !== 0 &&
-        this.leader !== from &&
-        this.electionElapsed < this.config.electionTicks;
-      if (hasActiveLeader && message.context !== transferContext) {
-        this.trace(
-          `ignored ${type} from ${from.toString(16)} at term ${this.term}: the leader is still active`,
-        );
-        return false;
-      }
+  /** Like `propose`, for a membership change. */
+  proposeConfChange(change: ConfChange): void {
+    this.#requireLeader().proposeChange(change);
+  }
+
+  /**
+   * Requests an index at which a read is linearizable. The result appears in `Work.reads`. The request can be lost, so
+   * the caller must retry, with a *new* context each time.
+   */
+  readIndex(context: string): void {
+    const { member } = this;
+    if (this.#leader !== undefined) this.#leader.reads.request(member.id, context);
+    // The request has no term, because the leader of any term may serve it.
+    else if (member.leader !== 0) member.send(member.leader, { type: "readIndex", term: 0, context });
+  }
+
+  /** On the leader, starts a transfer to a voter. The transfer is aborted after an election timeout. */
+  transferLeadership(to: NodeId): void {
+    this.#leader?.transferTo(to);
+  }
+
+  /** Campaigns without waiting for the election timeout. */
+  campaign(): void {
+    if (this.#leader === undefined) this.#election.campaign();
+  }
+
+  /** Reports that `write` and all earlier writes are durable and in the stored log. Returns messages to send now. */
+  onWritten(write: Write): Message[] {
+    return this.member.writes.complete(write.sequence);
+  }
+
+  /** Must be called once for each change in `Work.toApply`. Returns the configuration to store with the state. */
+  applyConfChange(change: ConfChange): ConfState {
+    const { member } = this;
+    member.configure(nextConfiguration(member.configuration, change));
+    if (isVoter(member.configuration, member.id)) this.#leader?.onConfigurationChange();
+    else if (this.#leader !== undefined) this.#stepDown("it is no longer a voter");
+    return member.configuration;
+  }
+
+  /** Reports that all entries of the last `Work.toApply` are applied. */
+  onApplied(): void {
+    const entries = this.member.log.finishApplying();
+    this.#leader?.onApplied(entries);
+  }
+
+  /** Reports that messages to a member were probably lost. */
+  onUnreachable(id: NodeId): void {
+    this.#leader?.replicators.get(id)?.onUnreachable();
+  }
+
+  /** Must be called if a snapshot's transfer fails or stays unacknowledged. Until then, its receiver gets no entries. */
+  onSnapshotFailed(id: NodeId): void {
+    this.#leader?.replicators.get(id)?.onSnapshotFailed();
+  }
+
+  #receiveFromLeader(message: Message): void {
+    if (!this.#joinTerm(message)) {
+      // The sender ignores this member's campaigns as disruptive, so only a response can tell it of the newer term.
+      this.member.sendWhenDurable(message.from, { type: "appendResponse" });
+    } else if (this.#leader === undefined) {
+      this.#election.conclude(message.from);
+      replicateFromLeader(this.member, message);
     }
-    // A pre-vote request or grant carries a future term, which must not be adopted. A rejection carries the sender's
-    // actual term.
-    if (type === "preVote" || (type === "preVoteResponse" && message.reject !== true)) return true;
-    this.trace(`received ${type} with higher term ${term} from ${from.toString(16)} at term ${this.term}`);
-    const isFromLeader = type === "append" || type === "heartbeat" || type === "snapshot";
-    this.becomeFollower(term, isFromLeader ? from : 0);
-    return true;
   }
 
-  #handleLowerTerm(message: Message): void {
-    const { type, from: to } = message;
-    if ((type === "append" || type === "heartbeat") && (this.config.checkQuorum || this.config.preVote)) {
-      // A member that returns with a higher term ignores the leader. With checkQuorum or preVote, its campaigns do not
-      // spread that term either. This response makes the leader learn the term.
-      this.send({ type: "appendResponse", to, from: this.id });
-    } else if (type === "preVote") {
-      // Without a response, a candidate with an older term but a newer log could wait forever.
-      this.send({ type: "preVoteResponse", to, from: this.id, term: this.term, reject: true });
-    } else if (type === "storageAppendResponse") {
-      // The entries may have been overwritten in a newer term. A snapshot is committed and stays valid.
-      if (message.snapshot !== undefined) this.#snapshotApplied(message.snapshot);
+  #receiveResponse(message: Message): void {
+    const { type, from, reject = false, context = "" } = message;
+    if (type === "voteResponse" || type === "preVoteResponse") {
+      // A granted pre-vote names a term that nobody needs to have entered.
+      if (type === "voteResponse" || reject) this.#joinTerm(message);
+      if (this.#leader === undefined) this.#election.onResponse(message);
+    } else if (this.#joinTerm(message)) {
+      if (type === "heartbeatResponse") this.#leader?.onHeartbeatResponse(from, context);
+      else this.#leader?.replicators.get(from)?.onAppendResponse(message);
     }
   }
 
-  #entriesApplied(entries: readonly Entry[]): void {
-    const last = entries.at(-1);
-    if (last === undefined) return;
-    this.#appliedTo(last.index, entriesBytes(entries));
-    // Clamp at 0, because entries from earlier leaders were never added to the count.
-    this.uncommittedBytes = Math.max(0, this.uncommittedBytes - payloadBytes(entries));
+  /** Enters the message's term if it is newer. Returns false if it is older (Ongaro's thesis, section 3.3). */
+  #joinTerm({ from, term = 0 }: Message): boolean {
+    const { member } = this;
+    if (term > member.term) {
+      member.term = term;
+      member.vote = 0;
+      this.#stepDown(`${from.toString(16)} is in term ${term}`);
+    }
+    return term === member.term;
   }
 
-  #snapshotApplied(snapshot: Snapshot): void {
-    const { index } = snapshot.metadata;
-    this.log.unstable.stableSnapshotTo(index);
-    this.#appliedTo(index, 0);
+  #stepDown(reason: string): void {
+    if (this.role !== "follower") this.member.trace(`stepped down: ${reason}`);
+    this.#leader = undefined;
+    this.#election.conclude(0);
   }
 
-  #appliedTo(index: number, bytes: number): void {
-    const applied = Math.max(index, this.log.applied);
-    this.log.appliedTo(applied, bytes);
-    const canLeave = this.tracker.configuration.autoLeave && applied >= this.pendingConfIndex;
-    // A new leader reaches this point again when it applies the first entry of its term.
-    if (canLeave && this.role === "leader" && this.hasCommittedInTerm) proposeLeavingJoint(this);
-  }
-}
-
-/** Proposes leaving a joint configuration with `autoLeave`, after the leader has applied it. */
-function proposeLeavingJoint(raft: Raft): void {
-  const confChange: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
-  const entries = [{ index: 0, term: 0, type: "confChange" as const, data: new Uint8Array(0), confChange }];
-  try {
-    raft.step({ type: "propose", to: raft.id, from: raft.id, entries });
-    raft.trace("initiating automatic transition out of joint configuration");
-  } catch (error) {
-    // The proposal is dropped during a leadership transfer. The next leader proposes it, or this leader retries on its
-    // next apply.
-    if (!(error instanceof ProposalDroppedError)) throw error;
+  #requireLeader(): Leader {
+    if (this.#leader === undefined) throw new ProposalDroppedError("this member is not the leader");
+    return this.#leader;
   }
 }

@@ -1,7 +1,4 @@
-/**
- * Defines the inputs and outputs of the Raft core, modelled on etcd-io/raft. The wire and disk encodings are in
- * `replica`.
- */
+/** Defines the inputs and outputs of the Raft core. The wire and disk encodings are in `replica`. */
 
 /** A member's id: a positive safe integer, random, never reused. Shown as 16 hex digits. 0 means none. */
 export type NodeId = number;
@@ -16,50 +13,38 @@ export interface Entry {
   confChange?: ConfChange;
 }
 
-export type ConfChangeType = "addVoter" | "addLearner" | "remove" | "update";
-
-/**
- * A membership change. A single step with transition "auto" is a simple change. Several steps, or any other transition,
- * enter a joint configuration. A change without steps leaves the joint configuration.
- */
+/** A membership change. One step takes effect directly, several enter a joint configuration, and none leaves it. */
 export interface ConfChange {
-  transition: "auto" | "implicit" | "explicit";
-  changes: { type: ConfChangeType; nodeId: NodeId }[];
-  /** Opaque application data, such as the member's name and address. */
-  context: Uint8Array;
+  changes: { type: "addVoter" | "addLearner" | "remove"; nodeId: NodeId }[];
 }
 
+/** A configuration. It is stored and sent as JSON, so the field names are fixed. */
 export interface ConfState {
   voters: NodeId[];
+  /** Members that replicate without voting. They are in no other list. */
   learners: NodeId[];
+  /** The voters before the change. The configuration is *joint* if there are any. */
   votersOutgoing: NodeId[];
+  /** The outgoing voters that stay as learners. */
   learnersNext: NodeId[];
+  /** True in every joint configuration. Leaders up to release 0.3.0 would otherwise never leave it. */
   autoLeave: boolean;
 }
 
-/** The state that must survive a restart, in addition to entries and snapshots. */
+/** The state that is stored with the log. */
 export interface HardState {
   term: number;
   vote: NodeId;
   commit: number;
 }
 
-export interface SnapshotMetadata {
-  index: number;
-  term: number;
-  confState: ConfState;
-}
-
 /** The core never sees a snapshot's data. The application uses `token` to find the data to stream. */
 export interface Snapshot {
-  metadata: SnapshotMetadata;
+  metadata: { index: number; term: number; confState: ConfState };
   token: string;
 }
 
 export type MessageType =
-  | "hup"
-  | "beat"
-  | "propose"
   | "append"
   | "appendResponse"
   | "vote"
@@ -69,20 +54,13 @@ export type MessageType =
   | "snapshot"
   | "heartbeat"
   | "heartbeatResponse"
-  | "unreachable"
-  | "snapshotStatus"
-  | "checkQuorum"
-  | "transferLeader"
   | "timeoutNow"
   | "readIndex"
   | "readIndexResponse"
-  | "storageAppend"
-  | "storageAppendResponse"
-  | "storageApply"
-  | "storageApplyResponse"
-  | "forgetLeader";
+  /** Stands for the type codes of the wire format that have no meaning. Validation drops such a message. */
+  | "reserved";
 
-/** As in etcd, all message types share one shape. An absent field means 0, false or empty. */
+/** All types share one record on the wire, and DESIGN.md lists the fields of each. Absent means 0, false or empty. */
 export interface Message {
   type: MessageType;
   to: NodeId;
@@ -92,145 +70,98 @@ export interface Message {
   index?: number;
   entries?: Entry[];
   commit?: number;
-  vote?: NodeId;
   snapshot?: Snapshot;
   reject?: boolean;
   rejectHint?: number;
-  /**
-   * A unique request ID in readIndex, the read round in heartbeats, or "transfer" in the votes of a leadership
-   * transfer.
-   */
   context?: string;
-  /** In storageAppend and storageApply, the messages to step or send once the work is durable. */
-  responses?: Message[];
 }
-
-/** Pseudo-addresses of the two local storage tasks. */
-export const localAppendThread: NodeId = -1;
-export const localApplyThread: NodeId = -2;
 
 export type RaftRole = "follower" | "preCandidate" | "candidate" | "leader";
 
-export interface SoftState {
-  leader: NodeId;
-  role: RaftRole;
-}
-
 /** The read with this context can be served once the application has applied `index`. */
-export interface ReadState {
+export interface ConfirmedRead {
   index: number;
   context: string;
 }
 
-/**
- * The output of the core. With asynchronous storage writes, the only mode that `replica` uses, all disk work is in
- * `messages`. A storageAppend message to `localAppendThread` contains the data to write and flush, and its `responses`
- * must be delivered only once that data is durable. A storageApply message to `localApplyThread` contains committed
- * entries to apply. Messages to peers can be sent immediately.
- */
-export interface Ready {
-  softState: SoftState | undefined;
-  hardState: HardState | undefined;
-  readStates: ReadState[];
-  /** Synchronous mode only: entries to persist before `messages` are sent. */
-  entries: Entry[];
-  /** Synchronous mode only: the snapshot to persist. */
+/** Writes must become durable in the order of their `sequence`. */
+export interface Write {
+  sequence: number;
+  /** Replaces the application's state and the whole log, before `entries` are added. */
   snapshot: Snapshot | undefined;
-  /** Synchronous mode only: entries to apply. */
-  committedEntries: Entry[];
+  /** Replace the stored entries from the first one's index on. */
+  entries: Entry[];
+  hardState: HardState;
+}
+
+/** What the application must do next. Each item is handed out only once. */
+export interface Work {
+  /** These do not depend on `write`, and should be sent before it. */
   messages: Message[];
-  mustSync: boolean;
+  /** Call `Raft.onWritten` once it is durable. */
+  write: Write | undefined;
+  /** Call `Raft.onApplied` once these are applied. No further entries are handed out until then. */
+  toApply: Entry[];
+  reads: ConfirmedRead[];
 }
 
-/**
- * The core's read access to the durable log. It is synchronous, because it is served from memory or the log's cache.
- */
-export interface RaftStorage {
-  /** Returns the durable state. The core reads it at startup, and to learn whether its vote has been flushed. */
-  initialState(): { hardState: HardState; confState: ConfState };
-  /**
-   * Returns the entries in [low, high) that fit in `maxBytes`, but always the first. Throws CompactedError or
-   * UnavailableError.
-   */
-  entries(low: number, high: number, maxBytes: number): Entry[];
-  /** Must also work for firstIndex() - 1. Throws CompactedError or UnavailableError. */
+/** Read access to the durable log. The application may discard applied entries at any time. */
+export interface StoredLog {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  /** `index` is in [firstIndex - 1, lastIndex]. */
   term(index: number): number;
-  lastIndex(): number;
-  /** Returns the index of the first entry that is not compacted (the snapshot index + 1 after compaction). */
-  firstIndex(): number;
-  /**
-   * Returns the latest snapshot that can be sent, or throws SnapshotTemporarilyUnavailableError. A snapshot is not sent
-   * to a member that is missing from its configuration, so storage must eventually provide a newer one.
-   */
-  snapshot(): Snapshot;
+  /** Returns the entries in [low, high) whose data fits in `maxBytes`, but always the first. */
+  entries(low: number, high: number, maxBytes: number): Entry[];
 }
 
-export class CompactedError extends Error {
-  override name = "CompactedError";
-}
-
-export class UnavailableError extends Error {
-  override name = "UnavailableError";
-}
-
-export class SnapshotTemporarilyUnavailableError extends Error {
-  override name = "SnapshotTemporarilyUnavailableError";
-}
-
-/**
- * A proposal was rejected, for example without a leader, during a leadership transfer, or with too much uncommitted
- * data.
- */
+/** A proposal was not appended to the log, so it is safe to retry. */
 export class ProposalDroppedError extends Error {
   override name = "ProposalDroppedError";
 }
 
-export interface RaftConfig {
+/** Sizes count the entries' data. No limit blocks a single entry, however large. */
+export interface RaftLimits {
+  /** The size of one append message, and of one batch to apply. */
+  batchBytes: number;
+  /** The size of the proposals that a leader has accepted but not applied. */
+  backlogBytes: number;
+  /** The number and the size of the unacknowledged appends to one follower. */
+  windowAppends: number;
+  windowBytes: number;
+}
+
+export interface RaftOptions {
   id: NodeId;
   electionTicks: number;
   heartbeatTicks: number;
-  storage: RaftStorage;
-  /** Last applied index, so that entries are not applied twice after a restart. */
-  applied: number;
-  asyncStorageWrites: boolean;
-  maxSizePerMessageBytes: number;
-  maxCommittedSizePerReadyBytes: number;
-  maxUncommittedBytes: number;
-  maxInflightMessages: number;
-  maxInflightBytes: number;
-  checkQuorum: boolean;
-  preVote: boolean;
-  /** "safe" confirms reads with a quorum, batched by heartbeat rounds. "lease" exists only for the golden tests. */
-  readOnlyOption: "safe" | "lease";
-  disableProposalForwarding: boolean;
-  disableConfChangeValidation: boolean;
-  stepDownOnRemoval: boolean;
-  /** Returns an integer in [0, bound) to randomize election timeouts. It is injected to keep this module pure. */
+  limits: RaftLimits;
+  storedLog: StoredLog;
+  /** The state found at startup. `confState` is the configuration as of `appliedIndex`. */
+  recovered: { hardState: HardState; appliedIndex: number; confState: ConfState };
+  /** Returns a recent snapshot of the applied state, or undefined if none is available now. */
+  takeSnapshot(): Snapshot | undefined;
+  /** Returns an integer in [0, bound) to randomize election timeouts. */
   randomInteger(bound: number): number;
-  /** Receives debug lines about elections and similar events. It can be a no-op. */
+  /** Receives debug lines about elections and similar events. */
   trace(line: string): void;
 }
 
-export type ProgressState = "probe" | "replicate" | "snapshot";
-
-export interface ProgressStatus {
+/** The leader's view of one member. */
+export interface MemberProgress {
+  /** The member's log is durable, and equal to the leader's, up to this index. */
   match: number;
-  next: number;
-  state: ProgressState;
-  pendingSnapshot: number;
-  recentActive: boolean;
-  paused: boolean;
-  inflight: number;
-  isLearner: boolean;
+  state: "searching" | "streaming" | "snapshot";
+  /** Whether the member has responded within an election timeout. */
+  isResponsive: boolean;
 }
 
 export interface RaftStatus {
-  id: NodeId;
-  hardState: HardState;
-  softState: SoftState;
-  applied: number;
+  term: number;
+  role: RaftRole;
+  leader: NodeId;
+  commitIndex: number;
   confState: ConfState;
-  /** Empty unless this member is the leader. */
-  progress: Map<NodeId, ProgressStatus>;
-  leadTransferee: NodeId;
+  /** On the leader, all members including itself. Empty elsewhere. */
+  progress: Map<NodeId, MemberProgress>;
 }

@@ -1,11 +1,12 @@
 import assert from "node:assert/strict";
 import test from "node:test";
 import fc from "fast-check";
-import { TestCluster } from "./testing/cluster.ts";
-import { emptyConfState } from "./testing/memory-storage.ts";
+import { configurationOf } from "./configuration.ts";
+import { Scenario } from "./testing/scenario.ts";
 import type { Entry, Message, MessageType } from "./types.ts";
 import { validateConfState, validateMessage } from "./validate.ts";
 
+const emptyConfState = configurationOf([]);
 const receiver = { id: 1, term: 5 };
 const noData = new Uint8Array(0);
 const entry = (index: number, term: number): Entry => ({ index, term, type: "normal", data: noData });
@@ -19,15 +20,11 @@ const snapshot: Message = {
   snapshot: { metadata: { index: 9, term: 5, confState: { ...emptyConfState, voters: [1, 2] } }, token: "t" },
 };
 const change = {
-  transition: "auto" as const,
   changes: [{ type: "addVoter" as const, nodeId: 4 }],
-  context: noData,
 };
-const propose: Message = {
-  type: "propose",
-  to: 1,
-  from: 2,
-  entries: [{ ...entry(0, 0), type: "confChange", confChange: change }],
+const appendChange: Message = {
+  ...append,
+  entries: [{ ...entry(4, 5), type: "confChange", confChange: change }],
 };
 
 const valid: Record<string, Message> = {
@@ -38,7 +35,7 @@ const valid: Record<string, Message> = {
   "a vote request from a member with an initial snapshot": { ...vote, term: 1, index: 1, logTerm: 1 },
   "a vote request with an empty log": { ...vote, index: 0, logTerm: 0 },
   "a snapshot": snapshot,
-  "a forwarded change": propose,
+  "a membership change": appendChange,
   "a read": { type: "readIndex", to: 1, from: 2, context: "r" },
   "a heartbeat of a newer term": { type: "heartbeat", to: 1, from: 2, term: 50, commit: 0 },
 };
@@ -48,20 +45,22 @@ const withConfState = (changed: object): Message => {
   return { ...snapshot, snapshot: { metadata: { index: 9, term: 5, confState }, token: "t" } };
 };
 const withChange = (changed: object): Message => ({
-  ...propose,
-  entries: [{ ...entry(0, 0), type: "confChange", confChange: { ...change, ...changed } }],
+  ...appendChange,
+  entries: [{ ...entry(4, 5), type: "confChange", confChange: { ...change, ...changed } }],
 });
 
 const invalid: Record<string, [Message, RegExp]> = {
   "a wrong recipient": [{ ...vote, to: 3 }, /another member/],
   "from the receiver itself": [{ ...vote, from: 1 }, /not a valid peer ID/],
-  "from a storage task": [{ ...append, from: -1 }, /not a valid peer ID/],
-  "a local type": [{ type: "hup", to: 1, from: 2 }, /not a valid peer message type/],
+  "a negative sender": [{ ...append, from: -1 }, /not a valid peer ID/],
+  "a reserved type": [{ type: "reserved", to: 1, from: 2 }, /not a valid peer message type/],
   "an unknown type": [{ ...vote, type: "shout" as MessageType }, /not a valid peer message type/],
-  // Without a term, this would be treated as a local message and accepted in any term.
   "an append without a term": [{ ...append, term: 0 }, /no term/],
   "a vote request without a term": [{ ...vote, term: 0, logTerm: 0 }, /no term/],
-  "a proposal with a term": [{ ...propose, term: 9 }, /must not have a term/],
+  "a read with a term": [
+    { type: "readIndex", to: 1, from: 2, context: "r", term: 9 },
+    /must not have a term/,
+  ],
   "an overflowing term": [{ ...append, term: 2 ** 60 }, /term is not a non-negative/],
   "a corrupt term": [{ type: "heartbeat", to: 1, from: 2, term: 2 ** 50 }, /too far ahead/],
   "a NaN index": [{ ...append, index: Number.NaN }, /index is not a non-negative/],
@@ -84,13 +83,12 @@ const invalid: Record<string, [Message, RegExp]> = {
     /last entry index is not a safe integer/,
   ],
   "a candidate with a future log term": [{ ...vote, logTerm: 7 }, /logTerm is greater than term/],
-  "an empty proposal": [{ ...propose, entries: [] }, /has no entries/],
   "a missing change": [
-    { ...propose, entries: [{ ...entry(0, 0), type: "confChange" }] },
+    { ...appendChange, entries: [{ ...entry(4, 5), type: "confChange" }] },
     /does not match the entry type/,
   ],
   "a change in a normal entry": [
-    { ...propose, entries: [{ ...entry(0, 0), confChange: change }] },
+    { ...appendChange, entries: [{ ...entry(4, 5), confChange: change }] },
     /does not match the entry type/,
   ],
   "a fractional member ID": [
@@ -98,7 +96,6 @@ const invalid: Record<string, [Message, RegExp]> = {
     /an invalid member ID/,
   ],
   "an unknown step": [withChange({ changes: [{ type: "crown", nodeId: 1 }] }), /unknown step/],
-  "an unknown transition": [withChange({ transition: "sudden" }), /unknown transition/],
   "no snapshot": [{ type: "snapshot", to: 1, from: 2, term: 5 }, /has no snapshot/],
   "an empty snapshot": [
     { ...snapshot, snapshot: { metadata: { index: 0, term: 0, confState: emptyConfState }, token: "" } },
@@ -135,7 +132,11 @@ test("invalid messages are rejected with the reason", () => {
 test("validateMessage never throws for arbitrary input", () => {
   const message = fc.record(
     {
-      type: fc.constantFrom(...(Object.values(valid).map(({ type }) => type) as MessageType[]), "hup", 7),
+      type: fc.constantFrom(
+        ...(Object.values(valid).map(({ type }) => type) as MessageType[]),
+        "reserved",
+        7,
+      ),
       to: fc.oneof(fc.constant(1), fc.anything()),
       from: fc.oneof(fc.constant(2), fc.anything()),
       term: fc.oneof(fc.constant(5), fc.anything()),
@@ -169,12 +170,13 @@ const nearIndex = fc.oneof(fc.integer({ min: 0, max: 8 }), fc.constantFrom(100, 
 const nearTerm = fc.oneof(fc.integer({ min: 1, max: 6 }), fc.constantFrom(1000, 2 ** 31));
 const someId = fc.constantFrom(2, 3, 4);
 const someChange = fc.record({
-  transition: fc.constantFrom("auto" as const, "explicit" as const),
   changes: fc.array(
-    fc.record({ type: fc.constantFrom("addVoter" as const, "addLearner" as const), nodeId: fc.nat(5) }),
+    fc.record({
+      type: fc.constantFrom("addVoter" as const, "addLearner" as const),
+      nodeId: fc.integer({ min: 1, max: 5 }),
+    }),
     { maxLength: 2 },
   ),
-  context: fc.constant(noData),
 });
 const someEntries = fc.array(
   fc.record({ term: fc.integer({ min: 1, max: 6 }), confChange: fc.option(someChange, { nil: undefined }) }),
@@ -183,8 +185,8 @@ const someEntries = fc.array(
 const someMessage = fc
   .record({
     type: fc.constantFrom<MessageType>(
-      ...(["propose", "append", "append", "appendResponse", "vote", "voteResponse", "preVote"] as const),
-      ...(["preVoteResponse", "snapshot", "heartbeat", "heartbeatResponse", "transferLeader"] as const),
+      ...(["append", "append", "appendResponse", "vote", "voteResponse", "preVote"] as const),
+      ...(["preVoteResponse", "snapshot", "heartbeat", "heartbeatResponse"] as const),
       ...(["timeoutNow", "readIndex", "readIndexResponse"] as const),
     ),
     from: someId,
@@ -199,7 +201,7 @@ const someMessage = fc
     voters: fc.subarray([1, 2, 3, 4], { minLength: 1 }),
   })
   .map(({ voters, entries, ...fields }): Message => {
-    const hasTerm = fields.type !== "propose" && fields.type !== "readIndex";
+    const hasTerm = fields.type !== "readIndex";
     const { index, logTerm } = fields;
     return {
       ...fields,
@@ -224,7 +226,7 @@ const someMessage = fc
 const documentedStops = [
   /the commit index must be within the log/,
   // A faulty leader commits a change that a correct leader would have rejected.
-  /can't make a zero-voter config joint|config is already joint|in joint config|non-joint config|more than one voter/,
+  /a committed membership change must be valid/,
 ];
 
 test("random well-formed messages stop the core only with a documented error", () => {
@@ -233,18 +235,25 @@ test("random well-formed messages stop the core only with a documented error", (
   const situation = fc.constantFrom("follower", "candidate", "leader", "transferring", "joint");
   fc.assert(
     fc.property(situation, fc.array(someMessage, { minLength: 1, maxLength: 25 }), (role, messages) => {
-      const cluster = clusterIn(role);
-      const { node } = cluster.get(1);
+      const scenario = clusterIn(role);
+      const member = scenario.member(1);
+      const node = member.running;
+      // False messages break the cluster's invariants, so only this member runs.
+      const settle = (): void => {
+        while (member.work() !== undefined);
+      };
       try {
         for (const message of messages) {
-          if (validateMessage(message, { id: 1, term: node.raft.term }) !== undefined) continue;
+          if (validateMessage(message, { id: 1, term: node.member.term }) !== undefined) continue;
           accepted++;
-          node.step(message);
-          cluster.settle();
+          if (message.snapshot !== undefined)
+            scenario.states.set("t", { ...message.snapshot.metadata, texts: [] });
+          node.receive(message);
+          settle();
           node.tick();
-          cluster.settle();
-          assert.ok(node.raft.log.committed <= node.raft.log.lastIndex());
-          assert.ok(Number.isSafeInteger(node.raft.term));
+          settle();
+          assert.ok(node.member.log.commitIndex <= node.member.log.lastIndex);
+          assert.ok(Number.isSafeInteger(node.member.term));
         }
       } catch (error) {
         const { message } = error as Error;
@@ -262,20 +271,15 @@ test("random well-formed messages stop the core only with a documented error", (
 });
 
 /** Creates three members. Member 1 has the given role, and no longer receives messages from the other two. */
-function clusterIn(role: string): TestCluster {
-  const cluster = new TestCluster([1, 2, 3], { config: { preVote: true, checkQuorum: true } });
-  cluster.elect(role === "follower" || role === "candidate" ? 2 : 1);
-  const { node } = cluster.get(1);
-  cluster.get(role === "follower" || role === "candidate" ? 2 : 1).node.propose(Buffer.from("x"));
-  cluster.settle();
-  if (role === "joint") node.proposeConfChange({ ...change, transition: "explicit" });
-  cluster.settle();
-  cluster.delivers = () => false;
-  if (role === "candidate") node.campaign();
-  if (role === "transferring") {
-    node.propose(Buffer.from("y"));
-    node.transferLeadership(3);
-  }
-  cluster.settle();
-  return cluster;
+function clusterIn(role: string): Scenario {
+  const leader = role === "follower" || role === "candidate" ? 2 : 1;
+  const steps: Record<string, string[]> = {
+    candidate: ["isolate 1", "campaign 1"],
+    transferring: ["isolate 1", "propose 1 y", "transfer 1 to 3"],
+    joint: ["stall-apply 1", "change 1 +4 ~3", "isolate 1", "apply 1"],
+  };
+  const scenario = new Scenario();
+  for (const line of ["members 1 2 3", `elect ${leader}`, `propose ${leader} x`, ...(steps[role] ?? [])])
+    scenario.run(line);
+  return scenario;
 }

@@ -40,7 +40,7 @@ export function validateMessage(message: Message, receiver: Receiver): string | 
   return rule.check?.(message);
 }
 
-const integerFields = ["term", "logTerm", "index", "commit", "vote", "rejectHint"] as const;
+const integerFields = ["term", "logTerm", "index", "commit", "rejectHint"] as const;
 
 interface Rule {
   /** False for forwarded requests, which the leader of any term may handle. */
@@ -48,9 +48,7 @@ interface Rule {
   check?(message: Message): string | undefined;
 }
 
-/** The message types that peers may send. All others, such as `hup` and `storageAppend`, are local. */
 const rules: Partial<Record<MessageType, Rule>> = {
-  propose: { hasTerm: false, check: checkProposal },
   append: { hasTerm: true, check: checkAppend },
   appendResponse: { hasTerm: true },
   vote: { hasTerm: true, check: checkLogEnd },
@@ -60,7 +58,6 @@ const rules: Partial<Record<MessageType, Rule>> = {
   snapshot: { hasTerm: true, check: checkSnapshotMessage },
   heartbeat: { hasTerm: true },
   heartbeatResponse: { hasTerm: true },
-  transferLeader: { hasTerm: true },
   timeoutNow: { hasTerm: true },
   readIndex: { hasTerm: false, check: checkContext },
   readIndexResponse: { hasTerm: true, check: checkContext },
@@ -76,15 +73,6 @@ function checkContext({ context }: Message): string | undefined {
  */
 function checkLogEnd({ term = 0, logTerm = 0 }: Message): string | undefined {
   return logTerm > term ? "logTerm is greater than term" : undefined;
-}
-
-function checkProposal({ entries = [] }: Message): string | undefined {
-  if (entries.length === 0) return "the proposal has no entries";
-  for (const entry of entries) {
-    const reason = checkEntry(entry);
-    if (reason !== undefined) return reason;
-  }
-  return undefined;
 }
 
 /** Entries must be contiguous, with terms that never decrease and never exceed the leader's term. */
@@ -149,16 +137,12 @@ function checkEntry({ type, data, confChange }: Entry): string | undefined {
   return isRecord(confChange) ? checkConfChange(confChange) : "a membership change is incomplete";
 }
 
-function checkConfChange({ transition, changes, context }: ConfChange): string | undefined {
-  if (!["auto", "implicit", "explicit"].includes(transition))
-    return "a membership change has an unknown transition";
-  if (!(context instanceof Uint8Array) || !isListOfRecords(changes))
-    return "a membership change is incomplete";
+function checkConfChange({ changes }: ConfChange): string | undefined {
+  if (!isListOfRecords(changes)) return "a membership change is incomplete";
   for (const { type, nodeId } of changes) {
-    if (!["addVoter", "addLearner", "remove", "update"].includes(type))
+    if (!["addVoter", "addLearner", "remove"].includes(type))
       return "a membership change has an unknown step";
-    // Node ID 0 marks a canceled step.
-    if (!isId(nodeId) && nodeId !== 0) return "a membership change has an invalid member ID";
+    if (!isId(nodeId)) return "a membership change has an invalid member ID";
   }
   return undefined;
 }

@@ -49,7 +49,11 @@ async function startCluster(count: number, roles: string): Promise<ManualWorld> 
   const world = new ManualWorld(5);
   world.bootstrap();
   await world.until(() => world.leader() === 0, "a leader");
-  for (let at = 1; at < count; at++) await world.join();
+  for (let at = 1; at < count; at++) {
+    await world.join();
+    // Among members that join together, their random IDs would decide which ones vote.
+    if (at === 2) await world.until(() => world.roles() === "voter voter voter", "three voters");
+  }
   await world.until(() => world.roles() === roles, roles);
   return world;
 }

@@ -5,7 +5,7 @@
 
 import { assert } from "#lib/base/assert.ts";
 import type { Clock } from "#lib/base/ports.ts";
-import type { ConfChange, ConfState, Entry, Message } from "#datastore/raft/types.ts";
+import type { ConfChange, ConfState, Entry } from "#datastore/raft/types.ts";
 import type { Applied } from "#datastore/store/store.ts";
 import { isOutOfSpace } from "#datastore/store/tables.ts";
 import type { ProposalRecord } from "./proposals.ts";
@@ -25,8 +25,8 @@ export interface ApplierEvents {
   onApplied(outcomes: ApplyOutcome[]): void;
   /** Called after `onApplied` if the batch may have changed the membership. */
   onMembershipChange(): void;
-  /** Called with the responses for Raft once all entries of a message are applied. */
-  onDone(responses: Message[]): void;
+  /** Called once all entries from `push` are applied. */
+  onDone(): void;
   /** Called when a write to the store fails because the disk is full. */
   onFull(): void;
   /** Called some time after `onFull`, or after a flush that `run` waits for. The owner should call `run` again. */
@@ -39,8 +39,8 @@ export class Applier {
   readonly #state: ReplicaState;
   readonly #clock: Clock;
   readonly #events: ApplierEvents;
-  /** Committed entries in index order. A message is removed only when all of its entries are applied. */
-  readonly #queue: Message[] = [];
+  /** The committed entries that Raft waits for. They are kept until all of them are applied. */
+  #pending: Entry[] | undefined;
   /**
    * The last membership change passed to Raft. Invariant: Raft applies each change exactly once, even if a full disk
    * rolls back its batch and the entry is retried.
@@ -66,14 +66,10 @@ export class Applier {
     return this.#full;
   }
 
-  /** Queues a message that Raft has addressed to the apply thread. `run` processes it. */
-  push(message: Message): void {
-    this.#queue.push(message);
-  }
-
-  /** Drops the queued entries, which a snapshot has superseded. */
-  clear(): void {
-    this.#queue.length = 0;
+  /** Accepts committed entries for `run` to apply. Until `onDone`, Raft hands out no more and accepts no snapshot. */
+  push(entries: Entry[]): void {
+    assert(this.#pending === undefined, "the previous entries must be applied first");
+    this.#pending = entries;
   }
 
   close(): void {
@@ -81,14 +77,12 @@ export class Applier {
   }
 
   run(): void {
-    while (!this.#full && !this.#stopped && !this.#state.writesPaused) {
-      const message = this.#queue[0];
-      if (message === undefined || (this.#mustProbeDisk && !this.#commit())) return;
-      if (!this.#applyEntries(message.entries ?? [])) return;
-      const applied = this.#queue.shift();
-      assert(applied === message, "the apply queue must not be drained reentrantly");
-      this.#events.onDone(message.responses ?? []);
-    }
+    const entries = this.#pending;
+    if (entries === undefined || this.#full || this.#stopped || this.#state.writesPaused) return;
+    if ((this.#mustProbeDisk && !this.#commit()) || !this.#applyEntries(entries)) return;
+    assert(this.#pending === entries, "entries must not be applied reentrantly");
+    this.#pending = undefined;
+    this.#events.onDone();
   }
 
   /** Applies entries, with each membership change in its own batch. Returns false if the caller must retry later. */

@@ -3,14 +3,14 @@
  * compacted history and closes unused snapshots.
  */
 
-import type { RawNode } from "#datastore/raft/raw-node.ts";
+import type { Raft } from "#datastore/raft/raft.ts";
 import { isOutOfSpace } from "#datastore/store/tables.ts";
 import type { ReplicaLog } from "./log/log.ts";
 import type { ReplicaState } from "./replica-state.ts";
 import type { SnapshotSender } from "./snapshot-transfer.ts";
 
 interface HousekeepingOptions {
-  node: RawNode;
+  node: Raft;
   state: ReplicaState;
   log: ReplicaLog;
   sender: SnapshotSender;
@@ -88,9 +88,9 @@ export class Housekeeping {
    */
   #failIdleSnapshots(): void {
     const { node, sender } = this.#options;
-    if (node.raft.role !== "leader") return;
+    if (node.role !== "leader") return;
     for (const [id, { state }] of node.status().progress) {
-      if (state === "snapshot" && sender.isIdle(id)) node.reportSnapshot(id, false);
+      if (state === "snapshot" && sender.isIdle(id)) node.onSnapshotFailed(id);
     }
   }
 
@@ -101,7 +101,7 @@ export class Housekeeping {
     let last = log.lastIndex - Math.ceil((log.lastIndex - log.firstIndex + 1) * keptFraction);
     if (log.entriesBytes > keptLogBytes * 4) return last;
     for (const progress of node.status().progress.values()) {
-      if (progress.recentActive && progress.state === "replicate") last = Math.min(last, progress.match);
+      if (progress.isResponsive && progress.state === "streaming") last = Math.min(last, progress.match);
     }
     return last;
   }

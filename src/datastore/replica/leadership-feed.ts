@@ -33,12 +33,11 @@ export class LeadershipFeed {
 
 /**
  * Returns the live voter with the longest log, preferring any other voter to a witness (a tie-breaker node that runs
- * only the datastore). Returns undefined if this replica is not the leader or has no such voter. Raft's `recentActive`
- * cannot replace `isLive`, because every quorum check resets it for all members.
+ * only the datastore). Returns undefined if this replica is not the leader or has no such voter.
  */
 export function bestSuccessor(
   selfId: NodeId,
-  { progress }: RaftStatus,
+  { progress, confState }: RaftStatus,
   cluster: ClusterState | undefined,
   isLive: (id: NodeId) => boolean,
 ): NodeId | undefined {
@@ -46,7 +45,7 @@ export function bestSuccessor(
     cluster?.members.filter((each) => each.witness).map((each) => parseMemberId(each.id)),
   );
   return [...progress]
-    .filter(([id, member]) => id !== selfId && !member.isLearner && isLive(id))
+    .filter(([id]) => id !== selfId && !confState.learners.includes(id) && isLive(id))
     .toSorted(
       ([a, x], [b, y]) => Number(witnesses.has(a)) - Number(witnesses.has(b)) || y.match - x.match,
     )[0]?.[0];

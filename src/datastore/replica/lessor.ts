@@ -190,7 +190,7 @@ export class Lessor implements Leases {
     for (;;) {
       try {
         if (this.#replica.leadership.leading) return await local();
-        const { leader } = this.#replica.raftStatus.softState;
+        const { leader } = this.#replica.raftStatus;
         if (leader === 0 || leader === this.#replica.id) throw noLeaderError();
         return await remote(
           remoteLeases(async (call) => {

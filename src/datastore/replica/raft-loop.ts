@@ -1,30 +1,28 @@
 /**
- * Processes Raft's `Ready` output. Every event that changes Raft's state schedules an iteration, and all events of one
+ * Performs the work that Raft hands out. Every event that changes Raft's state schedules an iteration, and all events of one
  * event loop task share it. Messages are sent to peers before the log is flushed, and committed entries are applied in
  * order.
  */
 
 import type { Clock } from "#lib/base/ports.ts";
 import { toError } from "#lib/base/errors.ts";
-import type { RawNode } from "#datastore/raft/raw-node.ts";
-import type { Message, NodeId, ReadState } from "#datastore/raft/types.ts";
-import { localAppendThread, localApplyThread } from "#datastore/raft/types.ts";
+import type { Raft } from "#datastore/raft/raft.ts";
+import type { ConfirmedRead, Message, NodeId, RaftRole, Work, Write } from "#datastore/raft/types.ts";
 import type { Applier } from "./applier.ts";
 import type { LogWrite, ReplicaLog } from "./log/log.ts";
 import { RaftOutbox } from "./peers/raft-outbox.ts";
 
 interface RaftLoopOptions {
-  id: NodeId;
   clock: Clock;
-  node: RawNode;
+  node: Raft;
   log: ReplicaLog;
   applier: Applier;
   /** Returns false if the frame cannot be sent now. */
   send(to: NodeId, messages: Message[]): boolean;
   onBegin(): void;
-  onReads(reads: readonly ReadState[]): void;
+  onReads(reads: readonly ConfirmedRead[]): void;
   /** Called when the leader or this replica's Raft role has changed. */
-  onSoftState(): void;
+  onLeaderChange(): void;
   /** Must synchronously replace the store with the snapshot that has this token. */
   onSnapshot(token: string): void;
   /** Reports a fatal error. The replica must stop. */
@@ -38,6 +36,8 @@ export class RaftLoop {
    * Whether the log found at startup is durable. Invariant: nothing is applied, and Raft sends nothing, before that.
    */
   #recovered = false;
+  /** The values at the last `onLeaderChange`. */
+  #reported: { role: RaftRole; leader: NodeId } = { role: "follower", leader: 0 };
   #scheduled = false;
   #closed = false;
 
@@ -69,7 +69,7 @@ export class RaftLoop {
     this.#scheduled = true;
     queueMicrotask(() => {
       this.#scheduled = false;
-      if (!this.#closed) this.#guarded(() => this.#processReady());
+      if (!this.#closed) this.#guarded(() => this.#iterate());
     });
   }
 
@@ -97,66 +97,66 @@ export class RaftLoop {
     }
   }
 
-  #processReady(): void {
+  #iterate(): void {
     const { node } = this.#options;
     if (!this.#recovered) return;
     this.#options.onBegin();
     // Apply the entries that were waiting for disk space or a checkpoint.
     this.#options.applier.run();
-    while (node.hasReady() && !this.#closed) {
-      const ready = node.ready();
-      this.#options.onReads(ready.readStates);
-      this.#dispatch(ready.messages);
-      if (ready.softState !== undefined) this.#options.onSoftState();
+    while (!this.#closed) {
+      const work = node.takeWork();
+      if (work !== undefined) this.#perform(work);
+      // A new leader's callback proposes the writes that were waiting, which is more work.
+      if (!this.#reportLeaderChange() && work === undefined) return;
     }
   }
 
-  /** Sends one frame to each peer, and only then appends and applies, so that peers do not wait for the local disk. */
-  #dispatch(messages: Message[]): void {
-    const { id, node, clock, applier } = this.#options;
-    const outgoing: Message[] = [];
-    const appends: Message[] = [];
-    for (const message of messages) {
-      if (message.to === localAppendThread) appends.push(message);
-      else if (message.to === localApplyThread) applier.push(message);
-      else if (message.to === id) node.step(message);
-      else outgoing.push(message);
+  /** Sends one frame to each peer, and only then writes and applies, so that peers do not wait for the local disk. */
+  #perform({ messages, write, toApply, reads }: Work): void {
+    const { clock, applier } = this.#options;
+    this.#options.onReads(reads);
+    this.#outbox.send(messages);
+    if (toApply.length > 0) applier.push(toApply);
+    if (write === undefined) {
+      applier.run();
+      return;
     }
-    this.#outbox.send(outgoing);
-    for (const message of appends) this.#append(message);
+    this.#write(write);
     // Flush before applying, because a commit is waiting for the flush.
-    if (appends.length > 0) clock.setTimer(0, () => this.schedule());
-    else applier.run();
+    clock.setTimer(0, () => this.schedule());
   }
 
-  #append(message: Message): void {
-    const { entries = [], snapshot, responses = [] } = message;
-    const write: LogWrite = {
-      entries,
-      done: () => {
-        this.#guarded(() => this.#dispatch(responses.filter((each) => !isPreVoteResponse(each))));
-        this.schedule();
-      },
+  #write(write: Write): void {
+    const { node, log, applier } = this.#options;
+    const { entries, hardState, snapshot } = write;
+    const done = (): void => {
+      this.#guarded(() => {
+        this.#outbox.send(node.onWritten(write));
+        applier.run();
+      });
+      this.schedule();
     };
-    if (message.term !== undefined) {
-      write.hardState = { term: message.term, vote: message.vote ?? 0, commit: message.commit ?? 0 };
-    }
+    const logWrite: LogWrite = { entries, hardState, done };
     if (snapshot !== undefined) {
       this.#options.onSnapshot(snapshot.token);
-      write.reset = { index: snapshot.metadata.index, term: snapshot.metadata.term };
+      logWrite.reset = { index: snapshot.metadata.index, term: snapshot.metadata.term };
     }
-    this.#options.log.write(write);
-    // A pre-vote promises nothing. If it waited for the log, rivals would all win theirs when their flushes end.
-    if (responses.some(isPreVoteResponse)) this.#dispatch(responses.filter(isPreVoteResponse));
+    log.write(logWrite);
+  }
+
+  /** Returns false if nothing has changed. */
+  #reportLeaderChange(): boolean {
+    const { role, member } = this.#options.node;
+    if (this.#closed || (role === this.#reported.role && member.leader === this.#reported.leader))
+      return false;
+    this.#reported = { role, leader: member.leader };
+    this.#options.onLeaderChange();
+    return true;
   }
 
   #onSendFailed(to: NodeId, messages: Message[]): void {
     const { node } = this.#options;
-    node.reportUnreachable(to);
-    if (messages.some((message) => message.type === "snapshot")) node.reportSnapshot(to, false);
+    node.onUnreachable(to);
+    if (messages.some((message) => message.type === "snapshot")) node.onSnapshotFailed(to);
   }
-}
-
-function isPreVoteResponse({ type }: Message): boolean {
-  return type === "preVoteResponse";
 }

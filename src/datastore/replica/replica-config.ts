@@ -1,10 +1,6 @@
-/**
- * Defines the configuration and hooks of a replica (a node's member of the Raft datastore), and derives the Raft
- * configuration.
- */
+/** Defines the configuration and hooks of a replica (a node's member of the Raft datastore). */
 
-import type { Logger, Random } from "#lib/base/ports.ts";
-import type { NodeId, RaftStorage } from "#datastore/raft/types.ts";
+import type { NodeId, RaftLimits } from "#datastore/raft/types.ts";
 import type { FormatRange } from "#datastore/store/format.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
 import type { Frame } from "./peers/frames.ts";
@@ -30,6 +26,13 @@ export interface ReplicaConfig {
 
 export const defaultTiming: ReplicaTiming = { tickMs: 50, heartbeatTicks: 2, electionTicks: 10 };
 
+export const raftLimits: RaftLimits = {
+  batchBytes: 1 << 20,
+  backlogBytes: 64 << 20,
+  windowAppends: 256,
+  windowBytes: 8 << 20,
+};
+
 export const defaultConfig = {
   timing: defaultTiming,
   keptLogBytes: 8 << 20,
@@ -53,37 +56,4 @@ export interface ReplicaHooks {
   /** Called when a corrupt row is found. The replica keeps serving the other rows. */
   onCorruption(error: Error): void;
   onFatal(error: Error): void;
-}
-
-/** Builds the Raft configuration. `applied` is the store's applied index. */
-export function raftConfig(options: {
-  id: NodeId;
-  timing: ReplicaTiming;
-  storage: RaftStorage;
-  applied: number;
-  random: Random;
-  logger: Logger;
-}) {
-  const { id, timing, storage, applied, random, logger } = options;
-  return {
-    id,
-    electionTicks: timing.electionTicks,
-    heartbeatTicks: timing.heartbeatTicks,
-    storage,
-    applied,
-    asyncStorageWrites: true,
-    maxSizePerMessageBytes: 1 << 20,
-    maxCommittedSizePerReadyBytes: 1 << 20,
-    maxUncommittedBytes: 64 << 20,
-    maxInflightMessages: 256,
-    maxInflightBytes: 8 << 20,
-    checkQuorum: true,
-    preVote: true,
-    readOnlyOption: "safe" as const,
-    disableProposalForwarding: true,
-    disableConfChangeValidation: false,
-    stepDownOnRemoval: true,
-    randomInteger: (bound: number) => random.integer(bound),
-    trace: (line: string) => logger.debug(line),
-  };
 }

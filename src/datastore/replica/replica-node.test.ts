@@ -220,7 +220,11 @@ test("a standby replaces a dead voter within 15 s, and the voter returns as a st
 
 test("eight nodes become three voters, three standbys and two spares, and a spare proxies requests", async () => {
   const world = await threeVoters();
-  for (let at = 3; at < 8; at++) await world.join();
+  for (let at = 3; at < 8; at++) {
+    await world.join();
+    // Among members that join together, their random IDs would decide which ones become standbys.
+    if (at === 5) await world.until(() => !world.roles().includes("spare"), "three standbys");
+  }
   const expected = "voter voter voter standby standby standby spare spare";
   await world.until(() => world.roles() === expected, "the roles");
   const spare = world.node(7);

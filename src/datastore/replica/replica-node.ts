@@ -208,8 +208,8 @@ export class ReplicaNode {
       clusterId,
       lastIndex: Math.max(lastIndex, index),
       lastTerm: lastIndex > index ? log.term(lastIndex) : term,
-      term: raftStatus.hardState.term,
-      committedIndex: raftStatus.hardState.commit,
+      term: raftStatus.term,
+      committedIndex: raftStatus.commitIndex,
       revision,
       voters: members.map(({ id }) => id).filter((id) => voters.has(parseMemberId(id))),
       members,
@@ -278,7 +278,7 @@ export class ReplicaNode {
   }
 
   #leader(): NodeId | undefined {
-    const { leader } = this.replica.raftStatus.softState;
+    const { leader } = this.replica.raftStatus;
     if (leader !== 0) return leader;
     const reported = this.view.status().leaderId;
     return reported === undefined ? undefined : parseMemberId(reported);
@@ -298,7 +298,7 @@ export class ReplicaNode {
     const call = readAdminMessage(body);
     const { method, args, passedOn = false } = call;
     if (!this.replica.leadership.leading) {
-      const { leader } = this.replica.raftStatus.softState;
+      const { leader } = this.replica.raftStatus;
       if (passedOn || leader === 0 || leader === this.replica.id) throw noLeaderError();
       return this.#callMember(leader, { ...call, passedOn: true });
     }

@@ -23,8 +23,8 @@ import { StatusError, toError } from "#lib/base/errors.ts";
 import type { Timer } from "#lib/base/ports.ts";
 import { validateTransaction } from "#lib/backend/transaction.ts";
 import { WatchHub } from "#lib/backend/watch-hub.ts";
-import { RawNode } from "#datastore/raft/raw-node.ts";
-import type { ConfChange, ConfState, NodeId, RaftStatus, RaftStorage } from "#datastore/raft/types.ts";
+import { Raft } from "#datastore/raft/raft.ts";
+import type { ConfChange, ConfState, NodeId, RaftStatus } from "#datastore/raft/types.ts";
 import { ProposalDroppedError } from "#datastore/raft/types.ts";
 import type { Command } from "#datastore/store/command.ts";
 import { requiredFormat } from "#datastore/store/command.ts";
@@ -48,7 +48,7 @@ import { Proposals } from "./proposals.ts";
 import { RaftLoop } from "./raft-loop.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import type { ReplicaConfig, ReplicaHooks } from "./replica-config.ts";
-import { raftConfig } from "./replica-config.ts";
+import { raftLimits } from "./replica-config.ts";
 import { ReplicaState } from "./replica-state.ts";
 import { RollbackGuard } from "./damage/rollback-guard.ts";
 import { Scrubber } from "./damage/scrubber.ts";
@@ -69,7 +69,7 @@ export class Replica {
   readonly #hooks: ReplicaHooks;
   /** Invariant: durable index <= applied index <= Raft's commit index. */
   readonly #state: ReplicaState;
-  readonly #node: RawNode;
+  readonly #node: Raft;
   readonly #applier: Applier;
   readonly #loop: RaftLoop;
   readonly #frames: FrameDispatcher;
@@ -113,23 +113,14 @@ export class Replica {
     this.log.setFormat(this.#state.format);
     this.#state.reconcile(this.log);
     const incarnation = Buffer.from(random.bytes(6)).readUIntBE(0, 6);
-    this.#node = new RawNode(
-      raftConfig({
-        id: this.id,
-        timing: config.timing,
-        storage: this.#raftStorage(),
-        applied: this.store.position.index,
-        random,
-        logger,
-      }),
-    );
+    this.#node = this.#createRaft();
     this.rpc = new PeerRpc(clock, transport, {
       ...hooks.handlers,
       probe: () => this.latency.serveProbe(),
       formats: () => this.#formatUpgrader.serve(),
       chunk: (from, body) => this.#snapshotSender.chunk(from, body),
       snapshotFailed: (from) => {
-        if (this.#node.raft.role === "leader") this.#node.reportSnapshot(from, false);
+        this.#node.onSnapshotFailed(from);
         return new Uint8Array(0);
       },
     });
@@ -137,7 +128,7 @@ export class Replica {
     this.reads = new LinearizableReads(
       clock,
       `${config.memberId}-${incarnation.toString(16)}`,
-      () => this.#node.raft.leader !== 0,
+      () => this.#node.member.leader !== 0,
       (context) => {
         this.#node.readIndex(context);
         this.#loop.schedule();
@@ -150,8 +141,8 @@ export class Replica {
       applyConfChange: (change) => this.#node.applyConfChange(change),
       onApplied: (outcomes) => this.#publish(outcomes),
       onMembershipChange: () => this.#onMembershipChange(),
-      onDone: (responses) => {
-        for (const response of responses) this.#node.step(response);
+      onDone: () => {
+        this.#node.onApplied();
         this.#loop.schedule();
       },
       onFull: () => this.#yieldLeadership(),
@@ -182,6 +173,25 @@ export class Replica {
     this.scrubber = this.#createScrubber();
   }
 
+  #createRaft(): Raft {
+    const { random, logger } = this.ports;
+    return new Raft({
+      id: this.id,
+      electionTicks: this.config.timing.electionTicks,
+      heartbeatTicks: this.config.timing.heartbeatTicks,
+      limits: raftLimits,
+      storedLog: this.log,
+      recovered: {
+        hardState: this.#state.hardState(this.log),
+        appliedIndex: this.store.position.index,
+        confState: this.confState,
+      },
+      takeSnapshot: () => this.#snapshotSender.take(this.store),
+      randomInteger: (bound) => random.integer(bound),
+      trace: (line) => logger.debug(line),
+    });
+  }
+
   #createLatencyTracker(): LatencyTracker {
     const { clock, transport } = this.ports;
     return new LatencyTracker({
@@ -196,7 +206,6 @@ export class Replica {
   #createRaftLoop(): RaftLoop {
     const { clock } = this.ports;
     return new RaftLoop({
-      id: this.id,
       clock,
       node: this.#node,
       log: this.log,
@@ -207,7 +216,7 @@ export class Replica {
         for (const { context, index } of reads)
           this.reads.onReadState(context, index, this.store.position.index);
       },
-      onSoftState: () => {
+      onLeaderChange: () => {
         this.#logLeaderChange();
         this.#updateLeadership();
         this.proposals.onLeaderChange();
@@ -257,7 +266,7 @@ export class Replica {
   start(): void {
     this.ports.logger.info("starting datastore member", {
       member: this.config.memberId,
-      term: this.#node.raft.term,
+      term: this.#node.member.term,
       appliedIndex: this.store.position.index,
       lastIndex: this.log.lastIndex,
     });
@@ -309,7 +318,7 @@ export class Replica {
 
   /** The end of the log, including entries that are not flushed yet. */
   get lastAppendedIndex(): number {
-    return this.#node.raft.log.lastIndex();
+    return this.#node.member.log.lastIndex;
   }
 
   get raftStatus(): RaftStatus {
@@ -340,7 +349,7 @@ export class Replica {
   /** If `leaderTerm` is set, this replica must be the leader of that term. See `Proposals.propose`. */
   async propose(command: Command, leaderTerm?: number): Promise<Applied> {
     if (this.#stopped) throw stoppedError();
-    if (this.writeProblem !== undefined && this.#node.raft.role === "leader") throw diskFullError();
+    if (this.writeProblem !== undefined && this.#node.role === "leader") throw diskFullError();
     if (requiredFormat(command) > this.#state.format) throw notUpgradedError(requiredFormat(command));
     const promise = this.proposals.propose(command, this.config.timeoutMs, leaderTerm);
     this.#loop.schedule();
@@ -420,22 +429,10 @@ export class Replica {
     return this.ports.transport.send(to, channel, encodeFrame(frame));
   }
 
-  #raftStorage(): RaftStorage {
-    const { log } = this;
-    return {
-      initialState: () => ({ hardState: this.#state.hardState(log), confState: this.confState }),
-      entries: (low, high, maxBytes) => log.entries(low, high, maxBytes),
-      term: (index) => log.term(index),
-      lastIndex: () => log.lastIndex,
-      firstIndex: () => log.firstIndex,
-      snapshot: () => this.#snapshotSender.take(this.store),
-    };
-  }
-
   #route() {
     return {
       leadership: () => {
-        const { leader, term } = this.#node.raft;
+        const { leader, term } = this.#node.member;
         return { leader, term, self: leader === this.id };
       },
       proposeHere: (data: Uint8Array) => this.#proposeHere(data),
@@ -457,7 +454,7 @@ export class Replica {
   /** Proposes a write that `peer` forwarded. Its client waits until the entry is applied on that peer. */
   #proposeForwarded(peer: NodeId, data: Uint8Array): boolean {
     if (this.writeProblem !== undefined || !this.#proposeHere(data)) return false;
-    this.#loop.trackProposal(peer, this.#node.raft.log.lastIndex());
+    this.#loop.trackProposal(peer, this.#node.member.log.lastIndex);
     return true;
   }
 
@@ -499,7 +496,6 @@ export class Replica {
   #installSnapshot(token: string): void {
     const writer = this.#snapshotReceiver.claim(token);
     assert(writer !== undefined, "Raft must only restore a snapshot that was fully received");
-    this.#applier.clear();
     this.hub.fail(
       new StatusError("ServiceUnavailable", "the replica was restored from a snapshot; restart the watch"),
     );
@@ -520,7 +516,7 @@ export class Replica {
   /** Notifies watches, then proposers, then readers. A client's watch therefore sees its write before the response. */
   #publish(outcomes: ApplyOutcome[]): void {
     assert(
-      this.store.position.index <= this.#node.raft.log.committed,
+      this.store.position.index <= this.#node.member.log.commitIndex,
       "only committed entries may be applied",
     );
     const events = outcomes.flatMap(({ applied }) => applied.events);
@@ -557,7 +553,7 @@ export class Replica {
   }
 
   #logLeaderChange(): void {
-    const { leader, term } = this.#node.raft;
+    const { leader, term } = this.#node.member;
     if (leader === this.#loggedLeader) return;
     const id = formatMemberId(leader === 0 ? this.#loggedLeader : leader);
     this.#loggedLeader = leader;
@@ -566,8 +562,11 @@ export class Replica {
   }
 
   #updateLeadership(): void {
-    const { role, term } = this.#node.raft;
-    this.#leadership.set({ leading: role === "leader" && this.store.position.term === term, term });
+    const { term } = this.#node.member;
+    this.#leadership.set({
+      leading: this.#node.role === "leader" && this.store.position.term === term,
+      term,
+    });
   }
 
   #updatePeers(): void {
@@ -593,7 +592,7 @@ export class Replica {
 
   #onUnreachable(peer: NodeId): void {
     if (this.#stopped) return;
-    this.#node.reportUnreachable(peer);
+    this.#node.onUnreachable(peer);
     this.rpc.onPeerLost(peer);
     this.#hooks.onPeerLost(peer);
     this.#loop.schedule();

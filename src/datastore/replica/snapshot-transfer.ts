@@ -9,7 +9,6 @@ import { assert } from "#lib/base/assert.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import type { NodeId, Snapshot } from "#datastore/raft/types.ts";
-import { SnapshotTemporarilyUnavailableError } from "#datastore/raft/types.ts";
 import { ByteReader, ByteWriter } from "#datastore/store/bytes.ts";
 import type { SnapshotWriter } from "#datastore/store/snapshot.ts";
 import { SnapshotReader } from "#datastore/store/snapshot.ts";
@@ -52,21 +51,20 @@ export class SnapshotSender {
     this.#random = random;
   }
 
-  /** Takes a snapshot of the store. A recent snapshot is shared among receivers. */
-  take(store: Store): Snapshot {
+  /** Takes a snapshot of the store, if that is possible now. A recent snapshot is shared among receivers. */
+  take(store: Store): Snapshot | undefined {
     const now = this.#clock.monotonicMs();
     const recent = [...this.#open.values()].at(-1);
     // Raft rejects a snapshot whose configuration does not include the receiver.
     const sameMembers = recent?.reader.getMeta("confState") === store.getMeta("confState");
     if (recent !== undefined && sameMembers && now - recent.openedMs < reuseMs) return recent.snapshot;
-    if (this.#open.size >= maxOpen && !this.#evictOldest(now))
-      throw new SnapshotTemporarilyUnavailableError();
-    if (!store.tryCommit()) throw new SnapshotTemporarilyUnavailableError();
+    if (this.#open.size >= maxOpen && !this.#evictOldest(now)) return undefined;
+    if (!store.tryCommit()) return undefined;
     const reader = new SnapshotReader(store);
     const confState = reader.getMeta("confState");
     if (confState === undefined) {
       reader.close();
-      throw new SnapshotTemporarilyUnavailableError();
+      return undefined;
     }
     const { index, term } = reader.position;
     const token = Buffer.from(this.#random.bytes(12)).toString("hex");
@@ -88,7 +86,7 @@ export class SnapshotSender {
     this.#lastRequests.set(receiver, { atMs: this.#clock.monotonicMs(), begun: true });
     const from = new ByteReader(body);
     const outgoing = this.#open.get(from.text());
-    if (outgoing === undefined) throw new SnapshotTemporarilyUnavailableError();
+    if (outgoing === undefined) throw new Error("the snapshot is no longer available");
     outgoing.usedMs = this.#clock.monotonicMs();
     const { bytes, next } = outgoing.reader.chunk(from.integer(), this.#chunkBytes);
     return new ByteWriter(bytes.length + 16)

@@ -5,10 +5,11 @@
  */
 
 import { assert } from "#lib/base/assert.ts";
-import { jointVoteResult } from "../quorum.ts";
+import { hasQuorum } from "../configuration.ts";
+import type { Member } from "../member.ts";
 import type { Entry, NodeId } from "../types.ts";
 import type { AppliedState, ScenarioMember } from "./scenario-member.ts";
-import { formatEntry } from "./scenario-notation.ts";
+import { entriesOf, formatEntry } from "./scenario-notation.ts";
 
 export class ScenarioInvariants {
   readonly #members: ReadonlyMap<NodeId, ScenarioMember>;
@@ -53,36 +54,36 @@ export class ScenarioInvariants {
 
   /** Checks election safety and leader completeness. */
   #checkLeader({ id, node }: ScenarioMember): void {
-    if (node === undefined || node.raft.role !== "leader") return;
-    const { raft } = node;
-    if (this.#checkedLeaderTerms.get(raft) === raft.term) return;
-    this.#checkedLeaderTerms.set(raft, raft.term);
-    const other = this.#leaders.get(raft.term);
-    assert(other === undefined || other === id, `term ${raft.term} must have only one leader`);
-    this.#leaders.set(raft.term, id);
+    if (node === undefined || node.role !== "leader") return;
+    const { member } = node;
+    if (this.#checkedLeaderTerms.get(member) === member.term) return;
+    this.#checkedLeaderTerms.set(member, member.term);
+    const other = this.#leaders.get(member.term);
+    assert(other === undefined || other === id, `term ${member.term} must have only one leader`);
+    this.#leaders.set(member.term, id);
     for (const [index, { term, byTerm }] of this.#committed) {
-      if (byTerm >= raft.term || index < raft.log.firstIndex()) continue;
-      assert(
-        raft.log.termIfKnown(index) === term,
-        `the leader of term ${raft.term} must have entry ${index}`,
-      );
+      if (byTerm >= member.term || index <= member.log.baseIndex) continue;
+      assert(member.log.has(index, term), `the leader of term ${member.term} must have entry ${index}`);
     }
   }
 
   /** Checks state machine safety, and that committed entries are durable on a quorum. */
   #checkCommit({ node }: ScenarioMember): void {
     if (node === undefined) return;
-    const { raft } = node;
-    const { log } = raft;
-    const seen = this.#lastCommit.get(raft) ?? log.firstIndex() - 1;
-    assert(log.committed >= seen, `the commit index of ${raft.id} must not decrease`);
-    this.#lastCommit.set(raft, log.committed);
-    const first = Math.max(seen + 1, log.firstIndex());
-    for (const entry of first <= log.committed ? log.slice(first, log.committed + 1, Infinity) : []) {
+    const { member } = node;
+    const { log } = member;
+    const seen = this.#lastCommit.get(member) ?? log.baseIndex;
+    assert(log.commitIndex >= seen, `the commit index of ${member.id} must not decrease`);
+    this.#lastCommit.set(member, log.commitIndex);
+    for (const entry of entriesOf(log).filter(({ index }) => index > seen && index <= log.commitIndex)) {
       const known = this.#committed.get(entry.index);
       if (known === undefined) {
-        this.#checkDurable(raft.id, entry);
-        this.#committed.set(entry.index, { entry: formatEntry(entry), term: entry.term, byTerm: raft.term });
+        this.#checkDurable(member, entry);
+        this.#committed.set(entry.index, {
+          entry: formatEntry(entry),
+          term: entry.term,
+          byTerm: member.term,
+        });
       } else {
         assert(
           known.entry === formatEntry(entry),
@@ -92,13 +93,12 @@ export class ScenarioInvariants {
     }
   }
 
-  #checkDurable(id: NodeId, { index, term }: Entry): void {
-    const { tracker } = this.#member(id).running.raft;
-    const holders = new Map(
-      tracker.voterIds().map((voter) => [voter, hasDurableEntry(this.#members.get(voter), index, term)]),
+  #checkDurable({ id, configuration }: Member, { index, term }: Entry): void {
+    const isDurable = hasQuorum(
+      configuration,
+      (voter) => this.#members.get(voter)?.storage.holds(index, term) === true,
     );
-    const result = jointVoteResult(tracker.configuration.voters, holders);
-    assert(result === "won", `entry ${index}@${term} must be durable on a quorum when ${id} commits it`);
+    assert(isDurable, `entry ${index}@${term} must be durable on a quorum when ${id} commits it`);
   }
 
   /** Checks that all members have the same state and configuration at the same index. */
@@ -110,50 +110,38 @@ export class ScenarioInvariants {
     assert(known === undefined || known === text, `the states at index ${index} must be equal`);
     this.#applied.set(index, text);
   }
-
-  #member(id: NodeId): ScenarioMember {
-    const member = this.#members.get(id);
-    assert(member !== undefined, "the member exists");
-    return member;
-  }
-}
-
-function hasDurableEntry(member: ScenarioMember | undefined, index: number, term: number): boolean {
-  if (member === undefined) return false;
-  const { storage } = member;
-  if (index < storage.firstIndex()) return true;
-  return index <= storage.lastIndex() && storage.term(index) === term;
 }
 
 /** Checks that each follower's disk contains the entry at its match index. */
 function checkProgress({ node }: ScenarioMember, members: ReadonlyMap<NodeId, ScenarioMember>): void {
-  if (node === undefined || node.raft.role !== "leader") return;
-  const { log, tracker } = node.raft;
-  for (const [id, progress] of tracker.progress) {
-    assert(progress.match < progress.next, `match < next for ${id}`);
-    assert(progress.match <= log.lastIndex(), `the match index of ${id} must be within the leader's log`);
-    const { match } = progress;
-    const term = match > 0 ? log.termIfKnown(match) : undefined;
+  if (node === undefined || node.role !== "leader") return;
+  const { log } = node.member;
+  for (const [id, { match }] of node.status().progress) {
+    assert(match <= log.lastIndex, `the match index of ${id} must be within the leader's log`);
+    const term = match > log.baseIndex ? log.termAt(match) : undefined;
     // Skip followers in another term, because a newer leader may have overwritten their acknowledged entries.
-    if (term === undefined || !isFollowing(members.get(id), node.raft.term)) continue;
-    assert(hasDurableEntry(members.get(id), match, term), `${id} must have ${match}@${term} on its disk`);
+    if (term === undefined || !isFollowing(members.get(id), node.member.term)) continue;
+    assert(
+      members.get(id)?.storage.holds(match, term) === true,
+      `${id} must have ${match}@${term} on its disk`,
+    );
   }
 }
 
 function isFollowing(member: ScenarioMember | undefined, term: number): boolean {
-  return member?.node !== undefined && member.node.raft.term === term;
+  return member?.node !== undefined && member.node.member.term === term;
 }
 
 /** Checks log matching: if two logs have the same term at an index, they are identical up to that index. */
 function checkLogMatching(one: ScenarioMember, other: ScenarioMember): void {
   if (one.node === undefined || other.node === undefined) return;
-  const a = one.node.raft.log;
-  const b = other.node.raft.log;
-  const first = Math.max(a.firstIndex(), b.firstIndex());
+  const a = one.node.member.log;
+  const b = other.node.member.log;
+  const first = Math.max(a.baseIndex, b.baseIndex) + 1;
   let mustMatch = false;
-  for (let index = Math.min(a.lastIndex(), b.lastIndex()); index >= first; index--) {
-    const [entryA] = a.slice(index, index + 1, Infinity);
-    const [entryB] = b.slice(index, index + 1, Infinity);
+  for (let index = Math.min(a.lastIndex, b.lastIndex); index >= first; index--) {
+    const [entryA] = a.batchAfter(index - 1, index);
+    const [entryB] = b.batchAfter(index - 1, index);
     assert(entryA !== undefined && entryB !== undefined, "both logs have the entry");
     mustMatch ||= entryA.term === entryB.term;
     if (!mustMatch) continue;

@@ -4,11 +4,27 @@
  */
 
 import { assert } from "#lib/base/assert.ts";
-import { RawNode } from "../raw-node.ts";
-import { SnapshotTemporarilyUnavailableError, localAppendThread, localApplyThread } from "../types.ts";
-import type { ConfState, Message, NodeId, RaftConfig, RaftStorage, ReadState, Snapshot } from "../types.ts";
-import { emptyConfState, MemoryStorage } from "./memory-storage.ts";
-import { testConfig } from "./test-config.ts";
+import { configurationOf } from "../configuration.ts";
+import { Raft } from "../raft.ts";
+import type {
+  ConfirmedRead,
+  ConfState,
+  Entry,
+  Message,
+  NodeId,
+  RaftLimits,
+  Snapshot,
+  Work,
+  Write,
+} from "../types.ts";
+import { MemoryLog } from "./memory-log.ts";
+
+const unlimited: RaftLimits = {
+  batchBytes: Infinity,
+  backlogBytes: Infinity,
+  windowAppends: Infinity,
+  windowBytes: Infinity,
+};
 
 /** The result of applying a member's log. It is immutable: each applied entry creates a new state. */
 export interface AppliedState {
@@ -23,7 +39,7 @@ interface MemberOptions {
   id: NodeId;
   /** The cluster's initial state, or an empty state for a member that joins later. */
   state: AppliedState;
-  config: Partial<RaftConfig>;
+  limits: Partial<RaftLimits>;
   /** The snapshot contents by token. All members share this map. */
   states: Map<string, AppliedState>;
   report(line: string): void;
@@ -31,19 +47,19 @@ interface MemberOptions {
 
 export class ScenarioMember {
   readonly id: NodeId;
-  readonly storage = new MemoryStorage();
+  readonly storage: MemoryLog;
   /** Undefined while the member is down. */
-  node: RawNode | undefined;
+  node: Raft | undefined;
   state: AppliedState;
   /** The state that survives a crash. */
   checkpoint: AppliedState;
-  reads: ReadState[] = [];
+  reads: ConfirmedRead[] = [];
   /** While true, no writes reach the disk. */
   isDiskStalled = false;
   isApplyStalled = false;
   canMakeSnapshots = true;
-  #appends: Message[] = [];
-  #applies: Message[] = [];
+  #writes: Write[] = [];
+  #toApply: Entry[] = [];
   readonly #options: MemberOptions;
 
   constructor(options: MemberOptions) {
@@ -51,15 +67,12 @@ export class ScenarioMember {
     this.#options = options;
     this.state = options.state;
     this.checkpoint = this.state;
-    const { index, term, confState } = this.state;
-    if (index > 0) {
-      this.storage.restore({ metadata: { index, term, confState }, token: "" });
-      this.storage.hardState = { term, vote: 0, commit: index };
-    }
+    this.storage = new MemoryLog(this.state);
+    this.storage.hardState = { term: this.state.term, vote: 0, commit: this.state.index };
     this.start();
   }
 
-  get running(): RawNode {
+  get running(): Raft {
     assert(this.node !== undefined, `member ${this.id} must be running`);
     return this.node;
   }
@@ -67,26 +80,25 @@ export class ScenarioMember {
   start(): void {
     assert(this.node === undefined, "the member must not be running");
     this.state = this.checkpoint;
-    this.storage.confState = this.checkpoint.confState;
-    const config: Partial<RaftConfig> = {
-      applied: this.checkpoint.index,
-      asyncStorageWrites: true,
+    const { index: appliedIndex, confState } = this.state;
+    this.node = new Raft({
+      id: this.id,
       electionTicks: 10,
-      preVote: true,
-      checkQuorum: true,
-      stepDownOnRemoval: true,
+      heartbeatTicks: 1,
+      limits: { ...unlimited, ...this.#options.limits },
+      storedLog: this.storage,
+      recovered: { hardState: this.storage.hardState, appliedIndex, confState },
+      takeSnapshot: () => (this.canMakeSnapshots ? this.#createSnapshot() : undefined),
       // Each member gets a different, fixed timeout, so that scenarios are deterministic.
       randomInteger: (bound) => (this.id * 3) % bound,
       trace: (line) => this.#options.report(line),
-      ...this.#options.config,
-    };
-    this.node = new RawNode(testConfig(this.id, this.#snapshottingStorage(), config));
+    });
   }
 
   crash(): void {
     this.node = undefined;
-    this.#appends = [];
-    this.#applies = [];
+    this.#writes = [];
+    this.#toApply = [];
     this.reads = [];
     this.isDiskStalled = false;
     this.isApplyStalled = false;
@@ -100,49 +112,45 @@ export class ScenarioMember {
   }
 
   /**
-   * Performs one unit of work: handles a Ready, a write or an apply. Returns the messages for other members, or
+   * Performs one unit of work: takes Raft's output, writes or applies. Returns the messages for other members, or
    * undefined if the member is idle.
    */
   work(): Message[] | undefined {
     const { node } = this;
     if (node === undefined) return undefined;
-    if (node.hasReady()) return this.#handleReady(node);
-    const isWriting = !this.isDiskStalled && this.#appends.length > 0;
-    if (!isWriting && (this.isApplyStalled || this.#applies.length === 0)) return undefined;
-    const responses = isWriting ? this.#persist(this.#appends.shift()) : this.#apply(this.#applies.shift());
-    for (const response of responses) if (response.to === this.id) node.step(response);
-    return responses.filter(({ to }) => to !== this.id);
+    const work = node.takeWork();
+    if (work !== undefined) return this.#accept(work);
+    const write = this.isDiskStalled ? undefined : this.#writes.shift();
+    if (write !== undefined) return this.#persist(write);
+    if (this.isApplyStalled || this.#toApply.length === 0) return undefined;
+    this.#apply();
+    return [];
   }
 
-  #handleReady(node: RawNode): Message[] {
-    const { readStates, messages } = node.ready();
-    this.reads.push(...readStates);
-    for (const { context, index } of readStates) {
+  #accept({ messages, write, toApply, reads }: Work): Message[] {
+    this.reads.push(...reads);
+    for (const { context, index } of reads)
       this.#options.report(`${this.id} can serve read ${context} at ${index}`);
-    }
-    this.#appends.push(...messages.filter(({ to }) => to === localAppendThread));
-    this.#applies.push(...messages.filter(({ to }) => to === localApplyThread));
-    return messages.filter(({ to }) => to !== localAppendThread && to !== localApplyThread);
+    if (write !== undefined) this.#writes.push(write);
+    if (toApply.length > 0) this.#toApply = toApply;
+    return messages;
   }
 
-  #persist(work: Message | undefined): Message[] {
-    if (work === undefined) return [];
-    const { term, vote = 0, commit = 0, snapshot } = work;
-    if (term !== undefined) this.storage.hardState = { term, vote, commit };
+  #persist(write: Write): Message[] {
+    const { snapshot } = write;
     if (snapshot !== undefined) {
       const state = this.#options.states.get(snapshot.token);
       assert(state !== undefined, "the snapshot token must be known");
-      this.storage.restore(snapshot);
       this.state = state;
       this.checkpoint = state;
       this.#options.report(`${this.id} installs the snapshot at ${state.index}`);
     }
-    this.storage.append(work.entries ?? []);
-    return work.responses ?? [];
+    this.storage.write(write);
+    return this.running.onWritten(write);
   }
 
-  #apply(work: Message | undefined): Message[] {
-    for (const { index, term, data, confChange } of work?.entries ?? []) {
+  #apply(): void {
+    for (const { index, term, data, confChange } of this.#toApply) {
       assert(index === this.state.index + 1, "entries must be applied once and in order");
       const text = new TextDecoder().decode(data);
       const texts = text === "" ? this.state.texts : [...this.state.texts, text];
@@ -151,23 +159,8 @@ export class ScenarioMember {
       if (confChange !== undefined) confState = this.running.applyConfChange(confChange);
       this.state = { index, term, confState, texts };
     }
-    return work?.responses ?? [];
-  }
-
-  /** Wraps the storage, so that it creates a snapshot of the current state on demand. */
-  #snapshottingStorage(): RaftStorage {
-    const { storage } = this;
-    return {
-      initialState: () => storage.initialState(),
-      entries: (low, high, maxBytes) => storage.entries(low, high, maxBytes),
-      term: (index) => storage.term(index),
-      firstIndex: () => storage.firstIndex(),
-      lastIndex: () => storage.lastIndex(),
-      snapshot: () => {
-        if (!this.canMakeSnapshots) throw new SnapshotTemporarilyUnavailableError("snapshots are disabled");
-        return this.#createSnapshot();
-      },
-    };
+    this.#toApply = [];
+    this.running.onApplied();
   }
 
   #createSnapshot(): Snapshot {
@@ -182,5 +175,5 @@ export class ScenarioMember {
  * Returns a cluster's initial state. Index 0 means that there is no snapshot, which members that join later would need.
  */
 export function initialState(index: number, voters: NodeId[], learners: NodeId[]): AppliedState {
-  return { index, term: index, confState: { ...emptyConfState, voters, learners }, texts: [] };
+  return { index, term: index, confState: configurationOf(voters, learners), texts: [] };
 }

@@ -8,6 +8,8 @@ import type { Message, MessageType, NodeId } from "../types.ts";
 export type SendOutcome = "sent" | "lost" | "held";
 
 export class ScenarioNetwork {
+  /** Every message so far, including lost ones. */
+  readonly sent: Message[] = [];
   #queue: Message[] = [];
   #held: Message[] = [];
   /** Links are stored as "from>to". */
@@ -17,6 +19,7 @@ export class ScenarioNetwork {
   readonly #lostTypes = new Set<MessageType>();
 
   send(message: Message): SendOutcome {
+    this.sent.push(message);
     const link = linkName(message.from, message.to);
     if (this.#cut.has(link) || this.#lostTypes.has(message.type)) return "lost";
     if (this.#holding.has(link)) {

@@ -3,13 +3,14 @@
  * entry is `index@term "text"`, and a message is `from>to type term` followed by its details.
  */
 
-import { describeConfiguration } from "../tracker.ts";
+import { describeConfiguration } from "../configuration.ts";
+import type { RaftLog } from "../log.ts";
 import type { ConfChange, Entry, Message, MessageType } from "../types.ts";
 import type { ScenarioMember } from "./scenario-member.ts";
 
 /** Returns true for heartbeats and heartbeat responses without a read round. Transcripts omit them. */
-export function isPlainHeartbeat({ type, context }: Message): boolean {
-  return (type === "heartbeat" || type === "heartbeatResponse") && context === undefined;
+export function isPlainHeartbeat({ type, context = "" }: Message): boolean {
+  return (type === "heartbeat" || type === "heartbeatResponse") && context === "";
 }
 
 export function formatMessage(message: Message): string {
@@ -50,8 +51,6 @@ function formatDetails(message: Message): string {
       return context;
     case "readIndexResponse":
       return `${context} at ${index}`;
-    case "propose":
-      return entries.map(formatEntry).join(", ");
     default:
       return "";
   }
@@ -63,7 +62,7 @@ export function formatEntry(entry: Entry): string {
   return entry.data.length === 0 ? `${position} -` : `${position} "${new TextDecoder().decode(entry.data)}"`;
 }
 
-const signs = { addVoter: "+", addLearner: "~", remove: "-", update: "=" };
+const signs = { addVoter: "+", addLearner: "~", remove: "-" };
 
 /** Formats a change: `+4` adds voter 4, `-3` removes member 3, and `~4` makes member 4 a learner. */
 function formatChange({ changes }: ConfChange): string {
@@ -72,19 +71,12 @@ function formatChange({ changes }: ConfChange): string {
 }
 
 export function parseChange(words: string[]): ConfChange {
-  const transition = words.find((word) => word === "explicit" || word === "implicit") ?? "auto";
-  const changes = words
-    .filter((word) => word !== transition)
-    .map((word) => {
-      const type = (["addVoter", "addLearner", "remove"] as const).find((each) => signs[each] === word[0]);
-      if (type === undefined) throw new Error(`invalid membership change: ${word}`);
-      return { type, nodeId: Number(word.slice(1)) };
-    });
-  return {
-    transition: transition === "explicit" || transition === "implicit" ? transition : "auto",
-    changes,
-    context: new Uint8Array(0),
-  };
+  const changes = words.map((word) => {
+    const type = (["addVoter", "addLearner", "remove"] as const).find((each) => signs[each] === word[0]);
+    if (type === undefined) throw new Error(`invalid membership change: ${word}`);
+    return { type, nodeId: Number(word.slice(1)) };
+  });
+  return { changes };
 }
 
 /**
@@ -93,21 +85,20 @@ export function parseChange(words: string[]): ConfChange {
 export function formatMember(member: ScenarioMember): string[] {
   const { id, node } = member;
   if (node === undefined) return [`${id} is down`];
-  const { raft } = node;
-  const { log } = raft;
-  const entries = log.entriesFrom(log.firstIndex(), Infinity).map(formatEntry).join(", ");
-  const before = log.firstIndex() > 1 ? `(snapshot ${log.firstIndex() - 1}) ` : "";
-  const lines = [
-    `${id} ${raft.role} term ${raft.term} commit ${log.committed} ${describeConfiguration(raft.tracker.configuration)} log ${before}${entries}`,
+  const { log } = node.member;
+  const { role, term, commitIndex, confState, progress } = node.status();
+  const entries = entriesOf(log).map(formatEntry).join(", ");
+  const before = log.baseIndex > 0 ? `(snapshot ${log.baseIndex}) ` : "";
+  progress.delete(id);
+  return [
+    `${id} ${role} term ${term} commit ${commitIndex} (${describeConfiguration(confState)}) log ${before}${entries}`,
+    ...[...progress].map(([other, { state, match }]) => `  ${other} ${state} match ${match}`),
   ];
-  if (raft.role !== "leader") return lines;
-  for (const other of raft.tracker.memberIds()) {
-    const progress = raft.tracker.progress.get(other);
-    if (other === id || progress === undefined) continue;
-    const { state, match, next, paused, inflight } = progress.status();
-    lines.push(
-      `  ${other} ${state} match ${match} next ${next}${inflight > 0 ? ` inflight ${inflight}` : ""}${paused ? " paused" : ""}`,
-    );
-  }
-  return lines;
+}
+
+export function entriesOf(log: RaftLog): Entry[] {
+  const entries: Entry[] = [];
+  while (log.baseIndex + entries.length < log.lastIndex)
+    entries.push(...log.batchAfter(log.baseIndex + entries.length));
+  return entries;
 }

@@ -10,27 +10,27 @@ function runCommands(lines: string[], scenario = new Scenario()): Scenario {
 test("detects the election of a member that is missing a committed entry", () => {
   const scenario = runCommands(["members 1 2 3", "elect 1", "isolate 3", "propose 1 a", "crash 1", "heal"]);
   // Simulate a voter that does not compare logs.
-  scenario.member("2").running.raft.log.isUpToDate = () => true;
+  scenario.member("2").running.member.log.compareTo = () => 0;
   runCommands(["forget-leader 2"], scenario);
   assert.throws(() => scenario.run("campaign 3"), /the leader of term 2 must have entry 2/);
 });
 
 test("detects a committed entry that is not durable on a quorum", () => {
   const scenario = runCommands(["members 1 2 3", "elect 1", "isolate 1", "propose 1 a"]);
-  scenario.member("1").running.raft.log.commitTo(2);
+  scenario.member("1").running.member.log.commit(2);
   assert.throws(() => scenario.run("status"), /entry 2@1 must be durable on a quorum/);
 });
 
 test("detects the acknowledgement of an entry that is not on disk", () => {
-  const scenario = runCommands(["members 1 2 3", "elect 1", "stall 2"]);
-  scenario.member("1").running.raft.tracker.progress.get(2)?.acknowledge(2);
+  const scenario = runCommands(["members 1 2 3", "elect 1", "stall 2", "propose 1 a"]);
+  scenario.member("1").running.receive({ type: "appendResponse", from: 2, to: 1, term: 1, index: 2 });
   assert.throws(() => scenario.run("propose 1 a"), /2 must have 2@1 on its disk/);
 });
 
 test("detects two votes in one term", () => {
   const scenario = runCommands(["members 1 2 3", "campaign 1"]);
-  const { raft } = scenario.member("3").running;
-  raft.vote = 2;
+  const { member } = scenario.member("3").running;
+  member.vote = 2;
   assert.throws(() => scenario.run("propose 1 a"), /3 must vote only once in term 1/);
 });
 

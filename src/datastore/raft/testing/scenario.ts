@@ -3,20 +3,21 @@
  * order. After each command, the cluster runs until it is idle. To keep work pending, first cut or hold the link, or
  * stall the disk. The `expect` commands are in `scenario-expectations.ts`.
  *
- *     members 1 2 3 [learners 4] [joining 5] [option=value ...]
- *     elect N | campaign N | tick COUNT [N ...] | transfer N to M | forget-leader N
- *     propose N TEXT | change N +4 ~3 -2 [explicit|implicit] | leave N | read N ID
+ *     members 1 2 3 [learners 4] [joining 5] [LIMIT=VALUE ...]
+ *     elect N | campaign N | tick COUNT [N ...] | transfer N to M | forget-leader N ...
+ *     propose N TEXT | change N +4 ~3 -2 | read N ID
  *     cut 1-2 1>3 ... | reconnect 1-2 ... | isolate N | partition 1 2 / 3 4 5 | lose KIND | heal
  *     hold 1>2 ... | release [once|reversed]     once: keeps holding later messages
  *     stall N | flush N | stall-apply N | apply N | crash N | restart N | compact N INDEX
  *     snapshots N on|off | lost-contact N M | snapshot-failed N M | status
+ *     forget-leader        lets followers vote as if their election timeout had passed
  *     quietly COMMAND      outputs only leader changes
  *     rejected COMMAND     expects a rejection, and outputs the reason
  */
 
 import { assert } from "#lib/base/assert.ts";
 import { ProposalDroppedError } from "../types.ts";
-import type { Message, MessageType, NodeId, RaftConfig } from "../types.ts";
+import type { Message, MessageType, NodeId, RaftLimits } from "../types.ts";
 import { validateMessage } from "../validate.ts";
 import { expectThat } from "./scenario-expectations.ts";
 import { ScenarioInvariants } from "./scenario-invariants.ts";
@@ -31,9 +32,10 @@ const maxDeliveries = 50_000;
 
 export class Scenario {
   readonly members = new Map<NodeId, ScenarioMember>();
-  readonly #network = new ScenarioNetwork();
+  readonly network = new ScenarioNetwork();
   readonly #invariants = new ScenarioInvariants(this.members);
-  readonly #states = new Map<string, AppliedState>();
+  /** The contents of snapshots by token. */
+  readonly states = new Map<string, AppliedState>();
   #output: string[] = [];
   #isQuiet = false;
 
@@ -45,11 +47,11 @@ export class Scenario {
     if (first === "rejected") this.#expectRejection(rest.join(" "));
     else if (first === "expect") expectThat(this.members, rest);
     else this.#execute(this.#isQuiet ? rest : [first, ...rest]);
-    this.#settle();
+    this.settle();
     return this.#output;
   }
 
-  member(word: string | undefined): ScenarioMember {
+  member(word: NodeId | string | undefined): ScenarioMember {
     const member = this.members.get(Number(word));
     assert(member !== undefined, `member ${word} must exist`);
     return member;
@@ -79,8 +81,8 @@ export class Scenario {
     switch (command) {
       case "elect":
         node.campaign();
-        this.#settle();
-        assert(node.raft.role === "leader", `${words[0]} must win the election`);
+        this.settle();
+        assert(node.role === "leader", `${words[0]} must win the election`);
         break;
       case "campaign":
         node.campaign();
@@ -91,9 +93,6 @@ export class Scenario {
       case "change":
         node.proposeConfChange(parseChange(words.slice(1)));
         break;
-      case "leave":
-        node.proposeConfChange(parseChange([]));
-        break;
       case "read":
         node.readIndex(words[1] ?? "");
         break;
@@ -101,13 +100,13 @@ export class Scenario {
         node.transferLeadership(Number(words[2]));
         break;
       case "forget-leader":
-        node.forgetLeader();
+        for (const word of words) this.member(word).running.member.leader = 0;
         break;
       case "lost-contact":
-        node.reportUnreachable(Number(words[1]));
+        node.onUnreachable(Number(words[1]));
         break;
       case "snapshot-failed":
-        node.reportSnapshot(Number(words[1]), false);
+        node.onSnapshotFailed(Number(words[1]));
         break;
       default:
         throw new Error(`unknown command ${command}`);
@@ -129,18 +128,16 @@ export class Scenario {
     for (const id of [...voters, ...learners, ...joining]) {
       const state = joining.includes(id) ? initialState(0, [], []) : initial;
       const report = (line: string): void => this.#print(line);
-      const config = parseConfig(options);
-      this.members.set(id, new ScenarioMember({ id, state, config, states: this.#states, report }));
+      const limits = parseLimits(options);
+      this.members.set(id, new ScenarioMember({ id, state, limits, states: this.states, report }));
     }
-    // Omit the startup traces from the output.
-    this.#output = [];
   }
 
   #tick([count, ...ids]: string[]): void {
     const members = ids.length === 0 ? [...this.members.values()] : ids.map((id) => this.member(id));
     for (let tick = 0; tick < Number(count); tick++) {
       for (const { node } of members) node?.tick();
-      this.#settle();
+      this.settle();
     }
   }
 
@@ -149,7 +146,7 @@ export class Scenario {
     const each = (action: (from: NodeId, to: NodeId) => void): void => {
       for (const [from, to] of words.flatMap(parseLink)) action(from, to);
     };
-    const network = this.#network;
+    const { network } = this;
     if (command === "cut") each((from, to) => network.cut(from, to));
     else if (command === "reconnect") each((from, to) => network.reconnect(from, to));
     else if (command === "hold") each((from, to) => network.hold(from, to));
@@ -190,11 +187,11 @@ export class Scenario {
   }
 
   /** Runs until the cluster is idle, checking the invariants after each step. */
-  #settle(): void {
+  settle(): void {
     for (let deliveries = 0; ; deliveries++) {
       assert(deliveries < maxDeliveries, "the cluster must become idle");
       for (const member of this.members.values()) this.#work(member);
-      const message = this.#network.next();
+      const message = this.network.next();
       if (message === undefined) return;
       this.#deliver(message);
     }
@@ -204,15 +201,15 @@ export class Scenario {
     const node = this.members.get(message.to)?.node;
     if (node === undefined) return;
     // Every message from a correct member must pass the validation that production uses.
-    const validationError = validateMessage(message, { id: message.to, term: node.raft.term });
+    const validationError = validateMessage(message, { id: message.to, term: node.member.term });
     assert(validationError === undefined, `${formatMessage(message)}: ${validationError}`);
-    node.step(message);
+    node.receive(message);
   }
 
   #work(member: ScenarioMember): void {
     for (let outgoing = member.work(); outgoing !== undefined; outgoing = member.work()) {
       this.#invariants.check();
-      for (const message of outgoing) this.#printMessage(message, this.#network.send(message));
+      for (const message of outgoing) this.#printMessage(message, this.network.send(message));
     }
   }
 
@@ -239,16 +236,9 @@ function bothWays(one: NodeId, other: NodeId): [NodeId, NodeId][] {
   ];
 }
 
-/** `preVote=false maxInflightMessages=2`: the fields of RaftConfig. */
-function parseConfig(words: string[]): Partial<RaftConfig> {
-  const value = (text: string): unknown => {
-    if (text === "true" || text === "false") return text === "true";
-    return Number.isNaN(Number(text)) ? text : Number(text);
-  };
+/** Parses words such as `windowAppends=2`. */
+function parseLimits(words: string[]): Partial<RaftLimits> {
   return Object.fromEntries(
-    words.map((word) => {
-      const [key = "", text = ""] = word.split("=");
-      return [key, value(text)];
-    }),
+    words.map((word) => word.split("=")).map(([key = "", value]) => [key, Number(value)]),
   );
 }

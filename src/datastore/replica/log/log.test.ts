@@ -171,7 +171,7 @@ test("compaction releases segments and survives a restart", async () => {
   assert.ok(disk.files.size < before);
   assert.equal(log.firstIndex, 151);
   assert.equal(log.term(150), 1);
-  assert.throws(() => log.entries(150, 151, 1), { name: "CompactedError" });
+  assert.throws(() => log.entries(150, 151, 1), /must be within the log/);
   for (let index = 201; index <= 260; index++) await write(log, { entries: [entry(index)] });
   disk.powerCut();
   const { log: reopened } = open(disk);
@@ -356,7 +356,7 @@ test("the commit of a membership change is flushed once and recovered", async ()
     term: 1,
     type: "confChange",
     data: new Uint8Array(0),
-    confChange: { transition: "auto", changes: [], context: new Uint8Array(0) },
+    confChange: { changes: [] },
   });
   await write(log, { entries: [entry(1), change(2), entry(3), change(4)], hardState: hard(1) });
   disk.flushes = 0;

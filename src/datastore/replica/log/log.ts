@@ -8,8 +8,7 @@
 import { assert } from "#lib/base/assert.ts";
 import { FatalError, toError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
-import type { Entry, HardState } from "#datastore/raft/types.ts";
-import { CompactedError, UnavailableError } from "#datastore/raft/types.ts";
+import type { Entry, HardState, StoredLog } from "#datastore/raft/types.ts";
 import { ByteWriter } from "#datastore/store/bytes.ts";
 import type { FormatRange } from "#datastore/store/format.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
@@ -61,15 +60,11 @@ interface CachedEntry {
 
 const emptyBytes = new Uint8Array(0);
 
-// Raft routinely reads outside the log's range. The errors are shared, because capturing a stack trace is expensive.
-const compacted = new CompactedError();
-const unavailable = new UnavailableError();
-
 /** An upper bound: 8 bytes for each of the index, term and length varints, plus the type. */
 const entryHeaderBytes = 32;
 const maxBatchBytes = 1 << 20;
 
-export class ReplicaLog {
+export class ReplicaLog implements StoredLog {
   readonly #options: LogOptions;
   /** Invariant: a segment is released only after a durable record marks its entries as compacted. */
   readonly #segments: LogSegments;
@@ -136,16 +131,14 @@ export class ReplicaLog {
 
   term(index: number): number {
     if (index === this.#state.compactIndex) return this.#state.compactTerm;
-    if (index < this.#state.compactIndex) throw compacted;
     const entry = this.#entries[index - this.firstIndex];
-    if (entry === undefined) throw unavailable;
+    assert(entry !== undefined, "the index must be within the log");
     return entry.head.term;
   }
 
   /** Returns the entries in [low, high), limited to `maxBytes`. The first entry is returned even if it is larger. */
   entries(low: number, high: number, maxBytes: number): Entry[] {
-    if (low < this.firstIndex) throw compacted;
-    if (high > this.lastIndex + 1) throw unavailable;
+    assert(low >= this.firstIndex && high <= this.lastIndex + 1, "the range must be within the log");
     const found: CachedEntry[] = [];
     let size = 0;
     for (let index = low; index < high; index++) {

@@ -1,4 +1,4 @@
-/** Encodes and decodes Raft entries and messages for the log and for peer connections. */
+/** Encodes and decodes Raft entries and messages for the log and for peer connections. Reserved fields are 0 or empty. */
 
 import type { ByteReader, ByteWriter } from "#datastore/store/bytes.ts";
 import { MalformedError } from "#datastore/store/bytes.ts";
@@ -6,11 +6,11 @@ import { MalformedError } from "#datastore/store/bytes.ts";
 import type { ConfChange, ConfState, Entry, Message, MessageType, Snapshot } from "#datastore/raft/types.ts";
 import { decodePeerJson } from "../peers/peer-messages.ts";
 
-const confChangeTypes = ["addVoter", "addLearner", "remove", "update"] as const;
-const transitions = ["auto", "implicit", "explicit"] as const;
+const reserved = 0;
+const confChangeTypes = ["addVoter", "addLearner", "remove"] as const;
 /** The message types that peers exchange. Their order is part of the wire format. */
 export const messageTypes: MessageType[] = [
-  "propose",
+  "reserved",
   "append",
   "appendResponse",
   "vote",
@@ -20,7 +20,7 @@ export const messageTypes: MessageType[] = [
   "snapshot",
   "heartbeat",
   "heartbeatResponse",
-  "transferLeader",
+  "reserved",
   "timeoutNow",
   "readIndex",
   "readIndexResponse",
@@ -52,7 +52,7 @@ export function writeMessage(out: ByteWriter, message: Message): void {
     .integer(message.index ?? 0);
   out
     .integer(message.commit ?? 0)
-    .integer(message.vote ?? 0)
+    .integer(reserved)
     .integer(message.rejectHint ?? 0);
   out.boolean(message.reject === true).text(message.context ?? "");
   out.list(message.entries ?? [], (entry) => writeEntry(out, entry));
@@ -63,9 +63,9 @@ export function readMessage(reader: ByteReader): Message {
   const type = messageTypes[reader.byte()];
   if (type === undefined) throw new MalformedError("unknown Raft message type");
   const message: Message = { type, to: reader.integer(), from: reader.integer() };
-  for (const field of ["term", "logTerm", "index", "commit", "vote", "rejectHint"] as const) {
+  for (const field of ["term", "logTerm", "index", "commit", "reserved", "rejectHint"] as const) {
     const value = reader.integer();
-    if (value !== 0) message[field] = value;
+    if (value !== 0 && field !== "reserved") message[field] = value;
   }
   if (reader.boolean()) message.reject = true;
   const context = reader.text();
@@ -78,20 +78,21 @@ export function readMessage(reader: ByteReader): Message {
 }
 
 function writeConfChange(out: ByteWriter, change: ConfChange): void {
-  out.byte(transitions.indexOf(change.transition));
+  out.byte(reserved);
   out.list(change.changes, (each) => out.byte(confChangeTypes.indexOf(each.type)).integer(each.nodeId));
-  out.bytes(change.context);
+  out.bytes(new Uint8Array(0));
 }
 
 function readConfChange(reader: ByteReader): ConfChange {
-  const transition = transitions[reader.byte()];
+  if (reader.byte() !== reserved) throw new MalformedError("unknown membership change");
   const changes = reader.list(() => {
     const type = confChangeTypes[reader.byte()];
     if (type === undefined) throw new MalformedError("unknown membership change");
     return { type, nodeId: reader.integer() };
   });
-  if (transition === undefined) throw new MalformedError("unknown transition");
-  return { transition, changes, context: reader.bytes() };
+  // Skip the reserved bytes.
+  reader.bytes();
+  return { changes };
 }
 
 function writeSnapshot(out: ByteWriter, snapshot: Snapshot): void {

@@ -87,8 +87,8 @@ export class ReplicaMonitor {
     const now = (this.#lastTickMs = this.ports.clock.monotonicMs());
     this.meter.threadDelaySeconds.observe(Math.max(0, now - before - tickMs) / 1000);
     if (now - before > tickMs + lateMs) spans.add("thread", before + tickMs, now);
-    const { softState, hardState } = replica.raftStatus;
-    const leader = { id: softState.leader, term: hardState.term };
+    const { leader: id, term } = replica.raftStatus;
+    const leader = { id, term };
     if (leader.id === 0) spans.add("no leader", before, now);
     else if (leader.id !== this.#leader.id || leader.term !== this.#leader.term) {
       this.meter.leaderChanges++;

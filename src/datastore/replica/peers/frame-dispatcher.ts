@@ -5,7 +5,7 @@
 
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { errorMessage, toError } from "#lib/base/errors.ts";
-import type { RawNode } from "#datastore/raft/raw-node.ts";
+import type { Raft } from "#datastore/raft/raft.ts";
 import type { Message, NodeId } from "#datastore/raft/types.ts";
 import { validateMessage } from "#datastore/raft/validate.ts";
 import { MalformedError } from "#datastore/store/bytes.ts";
@@ -25,7 +25,7 @@ interface FrameDispatcherOptions {
   id: NodeId;
   clock: Clock;
   logger: Logger;
-  node: RawNode;
+  node: Raft;
   state: ReplicaState;
   calls: PeerRpc;
   proposals: Proposals;
@@ -104,7 +104,7 @@ export class FrameDispatcher {
   #onRaftMessage(from: NodeId, message: Message): void {
     const { id, node, state, calls, snapshots, rollbackGuard } = this.#options;
     if (message.from !== from) return;
-    const fault = validateMessage(message, { id, term: node.raft.term });
+    const fault = validateMessage(message, { id, term: node.member.term });
     if (fault !== undefined) {
       this.#limitedLogger.warn("rejected invalid Raft message from peer", {
         peer: formatMemberId(from),
@@ -113,7 +113,7 @@ export class FrameDispatcher {
       });
       return;
     }
-    if (!rollbackGuard.admits(message, { term: node.raft.term, lastIndex: node.raft.log.lastIndex() }))
+    if (!rollbackGuard.admits(message, { term: node.member.term, lastIndex: node.member.log.lastIndex }))
       return;
     const isResponse = message.type === "heartbeatResponse" || message.type === "appendResponse";
     if (isResponse && message.reject !== true) this.respondedMs.set(from, this.#options.clock.monotonicMs());
@@ -136,7 +136,7 @@ export class FrameDispatcher {
   #step(message: Message): void {
     const { node } = this.#options;
     try {
-      node.step(message);
+      node.receive(message);
     } catch (error) {
       const sender = formatMemberId(message.from);
       const summary = `the ${message.type} message from member ${sender} contradicts this member's log`;
@@ -146,10 +146,9 @@ export class FrameDispatcher {
 
   #onForward(from: NodeId, frame: Frame & { type: "forward" }, reply: Reply): void {
     const { node, state } = this.#options;
-    const { role, term } = node.raft;
     // A malformed proposal in the log would crash every replica that applies it.
     validateProposal(frame.data, state.format);
-    const isLeader = role === "leader" && term === frame.term;
+    const isLeader = node.role === "leader" && node.member.term === frame.term;
     // Ignore a duplicate of a proposal that was already received.
     if (isLeader && !this.#forwarded.take(frame.term, frame.floor, frame.data)) return;
     if (isLeader && this.#options.propose(from, frame.data)) return;

@@ -116,12 +116,11 @@ const entries: Message["entries"] = [
     term: 2,
     type: "confChange",
     data: none,
-    confChange: { transition: "auto", changes: [{ type: "addVoter", nodeId: 4 }], context: none },
+    confChange: { changes: [{ type: "addVoter", nodeId: 4 }] },
   },
 ];
 const extraFields: Partial<Record<MessageType, Partial<Message>>> = {
   append: { entries },
-  propose: { entries },
   snapshot: { snapshot: { metadata: { index: 9, term: 2, confState }, token: "t" } },
   readIndex: { context: "r" },
 };

@@ -50,13 +50,13 @@ test("a heartbeat with a commit index beyond the log stops the replica cleanly",
 test("a committed membership change that cannot be applied stops the replica cleanly", async () => {
   const world = await sendForgedMessage((to, from, term, last, voters) => {
     const changes = voters.map((nodeId) => ({ type: "remove" as const, nodeId }));
-    const confChange = { transition: "auto" as const, changes, context: none };
+    const confChange = { changes };
     const entry = { index: last + 1, term, type: "confChange" as const, data: none, confChange };
     return { type: "append", to, from, term, index: last, logTerm: term, entries: [entry], commit: last + 1 };
   });
   const fatal = world.hosts[1]?.fatal ?? [];
   assert.equal(fatal.length, 1);
-  assert.match(fatal[0]?.message ?? "", /removed all voters/);
+  assert.match(fatal[0]?.message ?? "", /no voter would remain/);
 });
 
 test("rejections are logged at a limited rate", () => {
@@ -101,12 +101,11 @@ test("rejects malformed Raft messages and keeps running", async () => {
   const { term } = world.node(0).replica.leadership;
   const entry = { index: 10 ** 6, term, type: "normal" as const, data: none };
   const faulty: Message[] = [
-    // Without a term, Raft would treat this as a local message.
     { type: "append", to: victim, from: peer, index: 0, logTerm: 0, entries: [entry], commit: 10 ** 6 },
     { type: "vote", to: victim, from: peer },
     { type: "vote", to: victim, from: peer, term: 2 ** 52, index: 1, logTerm: 1, context: "transfer" },
     { type: "append", to: victim, from: peer, term: term + 1, index: 0, logTerm: 0, entries: [entry] },
-    { type: "propose", to: victim, from: peer },
+    { type: "reserved", to: victim, from: peer },
     { type: "snapshot", to: victim, from: peer, term: term + 1 },
     {
       type: "snapshot",

@@ -93,22 +93,22 @@ export class ClusterView {
 
   status(): ReplicaStatus {
     const { store, log, writeProblem: trouble } = this.#replica;
-    const { hardState, softState } = this.#replica.raftStatus;
+    const { term, commitIndex, leader: raftLeader } = this.#replica.raftStatus;
     const report = this.#replica.leadership.leading ? this.ownReport() : this.#freshReport();
     const cluster = this.cluster();
     const isOutdated = report !== undefined && !this.#replica.leadership.leading && this.#isOutdated(report);
     const failures = Math.min(report?.failuresToQuorumLoss ?? -1, isOutdated ? 0 : Infinity);
-    const leader = softState.leader === 0 ? report?.leader : formatMemberId(softState.leader);
+    const leader = raftLeader === 0 ? report?.leader : formatMemberId(raftLeader);
     return {
       ready: leader !== undefined && report !== undefined && trouble === undefined,
       clusterId: cluster.clusterId,
       memberId: formatMemberId(this.#replica.id),
       leaderId: leader,
-      term: Math.max(hardState.term, report?.term ?? 0),
+      term: Math.max(term, report?.term ?? 0),
       revision: this.replicates ? store.revision : (report?.revision ?? 0),
       compactRevision: store.compactRevision,
       appliedIndex: store.position.index,
-      committedIndex: Math.max(hardState.commit, report?.committedIndex ?? 0),
+      committedIndex: Math.max(commitIndex, report?.committedIndex ?? 0),
       databaseBytes: store.databaseBytes,
       logBytes: log.diskBytes,
       failuresToQuorumLoss: failures,
@@ -167,7 +167,7 @@ export class ClusterView {
   /** Builds the report that this replica sends as the leader. */
   ownReport(): LeaderReport {
     const now = this.#replica.ports.clock.monotonicMs();
-    const { progress, hardState } = this.#replica.raftStatus;
+    const { progress, term, commitIndex } = this.#replica.raftStatus;
     const last = this.#replica.log.lastIndex;
     const cluster = this.cluster();
     const { replication } = this;
@@ -196,10 +196,10 @@ export class ClusterView {
     // A single voter cannot lose its quorum. A disk fault is reported in the member's `problem` instead.
     const isAlone = evidence.voterSets.flat().length === 1;
     return {
-      term: hardState.term,
+      term,
       leader: formatMemberId(this.#replica.id),
       revision: this.#replica.store.revision,
-      committedIndex: hardState.commit,
+      committedIndex: commitIndex,
       members,
       cluster,
       checksum: this.divergence.newest,
@@ -224,7 +224,7 @@ export class ClusterView {
     const { ports, raftStatus } = this.#replica;
     return (
       ports.clock.monotonicMs() - (this.#lastReport?.receivedMs ?? -Infinity) > overdueMs ||
-      term < raftStatus.hardState.term ||
+      term < raftStatus.term ||
       !ports.transport.isConnected(parseMemberId(leader))
     );
   }

@@ -96,7 +96,7 @@ export class MembershipController {
     const report = readReport(frame.text);
     // A report replaces the peer list, so accept it only from the leader that it names.
     if (parseMemberId(report.leader) !== from) return;
-    if (report.term < this.#replica.raftStatus.hardState.term && this.#view.replicates) return;
+    if (report.term < this.#replica.raftStatus.term && this.#view.replicates) return;
     this.#view.setReport(report);
     const untilMs = offerExpiryMs.get(this.#replica.id);
     const text = untilMs === undefined ? "" : (untilMs - now).toFixed(0);
@@ -257,7 +257,7 @@ export class MembershipController {
     }
     this.#replica.transferLeadership(target);
     await this.#changes.until(() => {
-      const { leader } = this.#replica.raftStatus.softState;
+      const { leader } = this.#replica.raftStatus;
       return leader !== 0 && leader !== this.#replica.id;
     }, transferTimeoutMs);
   }
@@ -342,7 +342,7 @@ export class MembershipController {
 
   #roleView(): RoleView {
     const now = this.#replica.ports.clock.monotonicMs();
-    const { progress, hardState } = this.#replica.raftStatus;
+    const { progress, commitIndex } = this.#replica.raftStatus;
     const { voters, votersOutgoing } = this.#replica.confState;
     const cluster = this.#view.cluster();
     const members = cluster.members.map((member) => {
@@ -360,7 +360,7 @@ export class MembershipController {
         silentMs: isLeader ? 0 : Math.max(silentMs, role === "voter" ? replication.stalledMs(id) : 0),
         stableMs,
         outages: isLeader ? 0 : outages,
-        caughtUp: replication.isReplicating(id) && (isLeader || match + maxLagEntries >= hardState.commit),
+        caughtUp: replication.isReplicating(id) && (isLeader || match + maxLagEntries >= commitIndex),
         failureDomain: member.failureDomain,
         witness: member.witness,
         isLeader,

@@ -42,9 +42,9 @@ export class ReplicationMonitor {
   /** Leader only. The other methods describe the time of the last call. */
   sample(): void {
     const nowMs = this.#replica.ports.clock.monotonicMs();
-    const { progress, hardState } = this.#replica.raftStatus;
-    if (hardState.term !== this.#term) {
-      this.#term = hardState.term;
+    const { progress, term, commitIndex } = this.#replica.raftStatus;
+    if (term !== this.#term) {
+      this.#term = term;
       this.#samples.clear();
       this.#health.clear();
     }
@@ -52,7 +52,7 @@ export class ReplicationMonitor {
     const { lastAppendedIndex } = this.#replica;
     for (const [id, { match }] of progress) {
       const sample = this.#samples.get(id) ?? {
-        targetIndex: hardState.commit,
+        targetIndex: commitIndex,
         targetMs: nowMs,
         currentAsOfMs: -Infinity,
         healthyMs: nowMs,

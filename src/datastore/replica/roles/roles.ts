@@ -78,11 +78,7 @@ export function planRemoval(view: RoleView, id: string): RoleChange["changes"] {
 }
 
 export function toConfChange(changes: RoleChange["changes"], parse: (id: string) => number): ConfChange {
-  return {
-    transition: "auto",
-    changes: changes.map(({ type, id }) => ({ type, nodeId: parse(id) })),
-    context: new Uint8Array(0),
-  };
+  return { changes: changes.map(({ type, id }) => ({ type, nodeId: parse(id) })) };
 }
 
 function replaceUnresponsiveVoter(view: RoleView): RoleChange | undefined {
