@@ -53,6 +53,7 @@ export const regressions: Record<"core" | "replica", Regression[]> = {
     { seed: 296, description: "a former leader's member list reverted later changes" },
     { seed: 410, description: "the simulation chose a new member without data as the only survivor" },
     { seed: 5041, description: "the simulation's watches did not handle corruption errors" },
+    { seed: 189, description: "the simulation kept a machine running that was removed while it started" },
   ],
 };
 

@@ -229,7 +229,8 @@ export class ReplicaSimulation {
     this.trace(`-- start ${machine.name}`);
     this.#options.patchMachine?.(machine);
     const started = machine.start().then(
-      () => this.#options.patchMachine?.(machine),
+      // Powering off a machine has no effect while it is starting.
+      () => (machine.isRemoved ? machine.crash(false) : this.#options.patchMachine?.(machine)),
       (error: Error) => {
         if (!(error instanceof CrashSignal)) this.#failure ??= error;
       },
