@@ -1,10 +1,10 @@
-/** Tests the lifecycle of large CRDs and their resources with kubectl, against a standalone API server. */
+/** Tests the lifecycle of large CRDs and their resources with kubectl, each against its own API server. */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { afterEach, beforeEach, test } from "node:test";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import {
   crdWithConversion,
@@ -16,7 +16,7 @@ import { skipUnlessCurrentKubectl, waitFor } from "../harness/harness.ts";
 import { certificateCrd, certificateSpecWith, group, largeCrds } from "./large-crds.ts";
 
 const skip = skipUnlessCurrentKubectl;
-const directory = mkdtempSync(join(tmpdir(), "trivet-definitions-"));
+let directory: string;
 let server: ApiOnly;
 
 interface Run {
@@ -62,6 +62,16 @@ const web: KubeObject = {
   },
 };
 
+async function installCertificateCrd(): Promise<void> {
+  await kubectlOk("apply", "--server-side", "-f", file("certificates.json", certificateCrd()));
+  await kubectlOk("wait", "--for=condition=Established", "crd", "--all", "--timeout=180s");
+}
+
+async function createWebCertificate(): Promise<void> {
+  await installCertificateCrd();
+  await kubectlOk("apply", "-f", file("web.json", web));
+}
+
 function patch(change: unknown, ...more: string[]): Promise<Run> {
   return kubectl("patch", "cert", "web", "--type=merge", "-p", JSON.stringify(change), ...more);
 }
@@ -77,10 +87,11 @@ async function patchError(spec: Record<string, unknown>): Promise<string> {
 }
 
 if (skip === false) {
-  before(async () => {
+  beforeEach(async () => {
+    directory = mkdtempSync(join(tmpdir(), "trivet-definitions-"));
     server = await startApiOnly({ directory, port: 0, serviceCidr: "10.96.0.0/16" });
   });
-  after(async () => {
+  afterEach(async () => {
     await server.close();
     rmSync(directory, { recursive: true, force: true });
   });
@@ -107,10 +118,11 @@ test("CRDs of more than 1 MiB are applied and served", { skip }, async () => {
   );
   assert.match(explained, /containers is the podTemplate of the spec of the containers/);
   assert.match(explained, /livenessProbe\t<Object>/);
+  await kubectlOk("delete", "crd", "--all", "--timeout=180s");
 });
 
 test("an object gets defaults, columns and field selectors", { skip }, async () => {
-  await kubectlOk("apply", "-f", file("web.json", web));
+  await createWebCertificate();
   const stored = JSON.parse(await kubectlOk("get", "cert", "web", "-o", "json")) as KubeObject;
   const spec = stored["spec"] as Record<string, unknown>;
   assert.deepEqual(spec["issuerRef"], { group, kind: "Issuer", name: "ca" });
@@ -136,6 +148,7 @@ test("an object gets defaults, columns and field selectors", { skip }, async () 
 });
 
 test("the schema and its CEL rules reject invalid changes", { skip }, async () => {
+  await createWebCertificate();
   assert.equal(
     await patchError({ secretName: "other" }),
     'spec.secretName: Invalid value: "other": secretName is immutable',
@@ -169,6 +182,7 @@ test("the schema and its CEL rules reject invalid changes", { skip }, async () =
 });
 
 test("status, scale and generation", { skip }, async () => {
+  await createWebCertificate();
   const read = (path: string) => kubectlOk("get", "cert", "web", "-o", `jsonpath=${path}`);
   await kubectlOk("scale", "cert", "web", "--replicas=4");
   assert.equal(await read("{.spec.replicas} {.metadata.generation}"), "4 2");
@@ -190,6 +204,7 @@ test(
   "a watch sees changes, and a new schema defaults, prunes and ratchets stored resources",
   { skip },
   async () => {
+    await createWebCertificate();
     const env = { ...process.env, KUBECONFIG: server.kubeconfigPath, HOME: directory };
     const watch = spawn("kubectl", ["get", "cert", "--watch", "-o", "name"], { env });
     let seen = "";
@@ -231,6 +246,7 @@ test(
 );
 
 test("a CRD whose rule exceeds the cost budget is rejected", { skip }, async () => {
+  await installCertificateCrd();
   const loop = "self.dnsNames.all(a, self.dnsNames.all(b, a == b || a != b))";
   const spec = certificateSpecWith({ dnsNames: { type: "array", items: { type: "string" } } });
   const definition = certificateCrd({ ...spec, "x-kubernetes-validations": [{ rule: loop }] });
@@ -245,6 +261,7 @@ test("a CRD whose rule exceeds the cost budget is rejected", { skip }, async () 
 });
 
 test("a CRD with conflicting names is not established", { skip }, async () => {
+  await installCertificateCrd();
   const other = certificateCrd() as KubeObject & {
     spec: { names: Record<string, unknown> };
   };
@@ -267,6 +284,7 @@ test("a CRD with conflicting names is not established", { skip }, async () => {
 });
 
 test("deleting a CRD deletes its resources, and waits for their finalizers", { skip }, async () => {
+  await createWebCertificate();
   assert.equal((await patch({ metadata: { finalizers: ["wait"] } })).code, 0);
   const name = `certificates.${group}`;
   await kubectlOk("delete", "crd", name, "--wait=false");
@@ -284,7 +302,6 @@ test("deleting a CRD deletes its resources, and waits for their finalizers", { s
   assert.equal((await patch({ metadata: { finalizers: null } })).code, 0);
   await waitFor("the CRD's removal", async () => (await kubectl("get", "crd", name)).code !== 0);
   assert.match((await kubectl("get", "cert")).err, /could not find the requested resource/);
-  await kubectlOk("delete", "crd", "--all", "--timeout=180s");
 });
 
 test("a webhook converts between versions", { skip }, async () => {
