@@ -23,6 +23,7 @@ export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readon
   },
   owner: (object) => (object.metadata.ownerReferences ?? []).map((each) => each.uid),
   job(object) {
+    if (object.kind !== "Pod") return [];
     const owner = controllerOf(object);
     return owner?.kind === "Job" ? [`${object.metadata.namespace}/${owner.name}`] : [];
   },
