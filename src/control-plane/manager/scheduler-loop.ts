@@ -29,7 +29,7 @@ import { hasShrunk, createNodeInfo } from "#control-plane/scheduler/node-info.ts
 import { schedule } from "#control-plane/scheduler/schedule.ts";
 import type { Decision } from "#control-plane/scheduler/schedule.ts";
 import { priorityOf } from "#control-plane/scheduler/types.ts";
-import type { VolumeBindings } from "#control-plane/scheduler/volumes.ts";
+import type { VolumeBindings } from "#control-plane/scheduler/volume-demand.ts";
 import { DeviceBinder } from "./device-binder.ts";
 import { schedulerMeter } from "./meters.ts";
 import type { SchedulerMeter } from "./meters.ts";

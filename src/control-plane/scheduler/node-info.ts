@@ -160,21 +160,10 @@ function podTotal(
 ): Record<string, number> {
   const total: Record<string, number> = {};
   for (const container of spec.containers) add(total, requests(container));
-  const sidecars: Record<string, number> = {};
-  const initPeak: Record<string, number> = {};
-  for (const container of spec.initContainers ?? []) {
-    const needs = requests(container);
-    if (container.restartPolicy === "Always") {
-      add(total, needs);
-      add(sidecars, needs);
-      raiseTo(initPeak, sidecars);
-    } else {
-      const together = { ...sidecars };
-      add(together, needs);
-      raiseTo(initPeak, together);
-    }
-  }
-  raiseTo(total, initPeak);
+  // Going backwards, `total` is the peak of the containers that start later. Only a sidecar runs alongside them.
+  for (const container of (spec.initContainers ?? []).toReversed())
+    if (container.restartPolicy === "Always") add(total, requests(container));
+    else raiseTo(total, requests(container));
   for (const [name, amount] of Object.entries(amounts(spec.resources?.requests)))
     if (isPodLevelResource(name)) total[name] = amount;
   add(total, amounts(spec.overhead));

@@ -20,7 +20,7 @@ import type {
   Snapshot,
 } from "./types.ts";
 import { bindingsFor, nodeVolumeLimits, volumeBinding, volumeRestrictions, volumeZone } from "./volumes.ts";
-import type { VolumeBindings } from "./volumes.ts";
+import type { VolumeBindings } from "./volume-demand.ts";
 
 /** These run after `nodeLocalFilters`. The order is upstream's, because only a node's first failure is reported. */
 const filters: readonly FilterPlugin[] = [

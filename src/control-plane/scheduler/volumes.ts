@@ -3,9 +3,6 @@
  * can be bound on the node. `bindingsFor` plans the bindings once a node has been chosen.
  */
 import { storageClassOf } from "#kube/kinds/default-class.ts";
-import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
-import { quantityValue } from "#kube/kinds/quantity.ts";
-import { selectsNode } from "#kube/kinds/core/node-selector.ts";
 import { isReplicated, isShared } from "#kube/kinds/storage/replicated-volume.ts";
 import type {
   FilterPlugin,
@@ -15,20 +12,16 @@ import type {
   Pod,
   Snapshot,
 } from "./types.ts";
+import { awaitsNode, demandsOf, isReachable, supply } from "./volume-demand.ts";
+import type { VolumeBindings } from "./volume-demand.ts";
 
-const selectedNodeAnnotation = "volume.kubernetes.io/selected-node";
-const noProvisioner = "kubernetes.io/no-provisioner";
-const noVolumes = "node(s) didn't find available persistent volumes to bind";
+const missingVolume = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
+const unreachableVolume = "node(s) didn't match PersistentVolume's node affinity";
 const zoneLabels = ["topology.kubernetes.io/zone", "topology.kubernetes.io/region"];
 const betaZoneLabels: Record<string, string> = {
   "failure-domain.beta.kubernetes.io/zone": "topology.kubernetes.io/zone",
   "failure-domain.beta.kubernetes.io/region": "topology.kubernetes.io/region",
 };
-
-export interface VolumeBindings {
-  bind: { claim: PersistentVolumeClaim; volume: PersistentVolume }[];
-  provision: PersistentVolumeClaim[];
-}
 
 export const volumeRestrictions: FilterPlugin = {
   name: "VolumeRestrictions",
@@ -105,25 +98,18 @@ export const volumeBinding: FilterPlugin = {
     const claims = claimsOf(pod, snapshot);
     if (typeof claims === "string") return claims;
     if (claims.length === 0) return undefined;
-    const classified = classifyClaims(claims, snapshot);
-    if (classified.immediate.length > 0) return "pod has unbound immediate PersistentVolumeClaims";
+    if (!claims.every((claim) => isBound(claim) || awaitsNode(claim, snapshot)))
+      return "pod has unbound immediate PersistentVolumeClaims";
+    const volumes = claims.filter(isBound).map(({ spec }) => snapshot.volume(spec.volumeName ?? ""));
+    if (!volumes.every((each) => each !== undefined))
+      return { filter: () => ({ reasons: [missingVolume], resolvable: false }) };
+    const demands = demandsOf(claims, snapshot);
     return {
       filter(info) {
-        const reasons: string[] = [];
-        for (const claim of classified.bound) {
-          const volume = snapshot.volume(claim.spec.volumeName ?? "");
-          if (volume === undefined) {
-            return {
-              reasons: ["node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)"],
-              resolvable: false,
-            };
-          }
-          if (!isReachable(volume, info))
-            reasons.push("node(s) didn't match PersistentVolume's node affinity");
-        }
-        const found = bindDelayed(classified.delayed, info, snapshot);
-        if (typeof found === "string") reasons.push(found);
-        return reasons.length === 0 ? undefined : { reasons: [...new Set(reasons)], resolvable: false };
+        const reasons = volumes.every((each) => isReachable(each, info)) ? [] : [unreachableVolume];
+        const { problem } = supply(demands, info);
+        if (problem !== undefined) reasons.push(problem);
+        return reasons.length === 0 ? undefined : { reasons, resolvable: false };
       },
     };
   },
@@ -154,58 +140,10 @@ export const volumeZone: FilterPlugin = {
   },
 };
 
-/** Returns the PVCs to bind and to provision for the pod on this node. */
+/** Returns the PVCs to bind and to provision for the pod on a node that has passed the filters. */
 export function bindingsFor(pod: Pod, info: NodeInfo, snapshot: Snapshot): VolumeBindings {
   const claims = claimsOf(pod, snapshot);
-  if (typeof claims === "string") return { bind: [], provision: [] };
-  const found = bindDelayed(classifyClaims(claims, snapshot).delayed, info, snapshot);
-  return typeof found === "string" ? { bind: [], provision: [] } : found;
-}
-
-/** Returns the smallest volume that satisfies the PVC. If a volume is pre-bound to the PVC, no other is considered. */
-function findVolume(
-  claim: PersistentVolumeClaim,
-  volumes: readonly PersistentVolume[],
-  fits: (volume: PersistentVolume) => boolean,
-): PersistentVolume | undefined {
-  const { namespace, name, uid } = claim.metadata;
-  let best: PersistentVolume | undefined;
-  for (const volume of volumes) {
-    if (!couldHold(volume, claim)) continue;
-    const reserved = volume.spec.claimRef;
-    if (reserved !== undefined) {
-      const isForClaim =
-        reserved.name === name &&
-        reserved.namespace === namespace &&
-        (reserved.uid === undefined || reserved.uid === uid);
-      if (isForClaim) return fits(volume) ? volume : undefined;
-      continue;
-    }
-    if (volume.status.phase !== "Available" || !hasSelectedLabels(volume, claim)) continue;
-    if (!allowsAccess(volume, claim) || !fits(volume)) continue;
-    if (best === undefined || sizeOf(volume) < sizeOf(best)) best = volume;
-  }
-  return best;
-}
-
-function hasSelectedLabels(volume: PersistentVolume, claim: PersistentVolumeClaim): boolean {
-  return (
-    claim.spec.selector === undefined || matchesLabelSelector(claim.spec.selector, volume.metadata.labels)
-  );
-}
-
-function couldHold({ metadata, spec }: PersistentVolume, claim: PersistentVolumeClaim): boolean {
-  if (metadata.deletionTimestamp !== undefined) return false;
-  if ((spec.volumeMode ?? "Filesystem") !== (claim.spec.volumeMode ?? "Filesystem")) return false;
-  return quantityValue(spec.capacity?.["storage"] ?? "0") >= requestedBytes(claim);
-}
-
-function allowsAccess({ spec }: PersistentVolume, claim: PersistentVolumeClaim): boolean {
-  return (claim.spec.accessModes ?? []).every((mode) => spec.accessModes?.includes(mode) === true);
-}
-
-function sizeOf(volume: PersistentVolume): number {
-  return quantityValue(volume.spec.capacity?.["storage"] ?? "0");
+  return supply(typeof claims === "string" ? [] : demandsOf(claims, snapshot), info).bindings;
 }
 
 /** Returns the pod's PVCs, or the reason that one of them makes the pod unschedulable on every node. */
@@ -237,92 +175,8 @@ function claimsOf(pod: Pod, snapshot: Snapshot): PersistentVolumeClaim[] | strin
   return claims;
 }
 
-function classifyClaims(
-  claims: readonly PersistentVolumeClaim[],
-  snapshot: Snapshot,
-): Record<"bound" | "delayed" | "immediate", PersistentVolumeClaim[]> {
-  const classified = { bound: [], delayed: [], immediate: [] } as ReturnType<typeof classifyClaims>;
-  for (const claim of claims) {
-    const isBound =
-      (claim.spec.volumeName ?? "") !== "" &&
-      claim.metadata.annotations?.["pv.kubernetes.io/bind-completed"] !== undefined;
-    const storageClass = snapshot.storageClass(storageClassOf(claim));
-    const isDelayed =
-      storageClass?.volumeBindingMode === "WaitForFirstConsumer" && (claim.spec.volumeName ?? "") === "";
-    classified[isBound ? "bound" : isDelayed ? "delayed" : "immediate"].push(claim);
-  }
-  return classified;
-}
-
-/** Plans the WaitForFirstConsumer PVCs. Returns a reason if one can be neither bound nor provisioned on this node. */
-function bindDelayed(
-  claims: readonly PersistentVolumeClaim[],
-  info: NodeInfo,
-  snapshot: Snapshot,
-): VolumeBindings | string {
-  const bindings: VolumeBindings = { bind: [], provision: [] };
-  const taken = new Set<string | undefined>();
-  const bySize = [...claims].sort((a, b) => requestedBytes(a) - requestedBytes(b));
-  for (const claim of bySize) {
-    // If a node was already selected for provisioning, the volume will be created there.
-    const selectedNode = claim.metadata.annotations?.[selectedNodeAnnotation];
-    if (selectedNode !== undefined) {
-      if (selectedNode !== info.name) return noVolumes;
-      bindings.provision.push(claim);
-      continue;
-    }
-    const volume = findVolume(
-      claim,
-      snapshot.volumesOfClass(storageClassOf(claim)),
-      (each) => !taken.has(each.metadata.name) && isReachable(each, info),
-    );
-    if (volume === undefined) bindings.provision.push(claim);
-    else {
-      taken.add(volume.metadata.name);
-      bindings.bind.push({ claim, volume });
-    }
-  }
-  for (const claim of bindings.provision) {
-    const problem = checkProvisioning(claim, info, snapshot);
-    if (problem !== undefined) return problem;
-  }
-  return bindings;
-}
-
-function checkProvisioning(
-  claim: PersistentVolumeClaim,
-  { node }: NodeInfo,
-  snapshot: Snapshot,
-): string | undefined {
-  const className = storageClassOf(claim);
-  const storageClass = snapshot.storageClass(className);
-  if (storageClass === undefined || storageClass.provisioner === noProvisioner) return noVolumes;
-  const topologies = storageClass.allowedTopologies ?? [];
-  const labels = node.metadata.labels ?? {};
-  const allowed = topologies.some((term) =>
-    (term.matchLabelExpressions ?? []).every((each) => each.values.includes(labels[each.key] ?? "")),
-  );
-  if (topologies.length > 0 && !allowed) return noVolumes;
-  // Capacity is reported only by drivers that set `storageCapacity`.
-  if (snapshot.csiDriver(storageClass.provisioner)?.spec.storageCapacity !== true) return undefined;
-  const sizeBytes = requestedBytes(claim);
-  const hasCapacity = snapshot
-    .storageCapacities(className)
-    .some(
-      ({ capacity, maximumVolumeSize, nodeTopology }) =>
-        quantityValue(maximumVolumeSize ?? capacity ?? "-1") >= sizeBytes &&
-        matchesLabelSelector(nodeTopology, labels),
-    );
-  return hasCapacity ? undefined : "node(s) did not have enough free storage";
-}
-
-function requestedBytes(claim: PersistentVolumeClaim): number {
-  return quantityValue(claim.spec.resources?.requests?.["storage"] ?? "0");
-}
-
-function isReachable(volume: PersistentVolume, { node }: NodeInfo): boolean {
-  const required = volume.spec.nodeAffinity?.required;
-  return required === undefined || selectsNode(required, node);
+function isBound({ metadata, spec }: PersistentVolumeClaim): boolean {
+  return Boolean(spec.volumeName) && metadata.annotations?.["pv.kubernetes.io/bind-completed"] !== undefined;
 }
 
 /** Two nodes match such a volume's affinity, but a rolling update would deadlock if its pods ran on both. */

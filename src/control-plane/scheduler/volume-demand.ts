@@ -1,0 +1,123 @@
+/**
+ * Finds volumes for WaitForFirstConsumer PVCs. Whatever does not depend on the node is decided once per pod, so a node
+ * only takes the first candidate that it can reach.
+ */
+import { storageClassOf } from "#kube/kinds/default-class.ts";
+import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
+import { quantityValue } from "#kube/kinds/quantity.ts";
+import { selectsNode } from "#kube/kinds/core/node-selector.ts";
+import type { NodeInfo, PersistentVolume, PersistentVolumeClaim, Snapshot } from "./types.ts";
+
+const selectedNodeAnnotation = "volume.kubernetes.io/selected-node";
+const noProvisioner = "kubernetes.io/no-provisioner";
+const noVolumes = "node(s) didn't find available persistent volumes to bind";
+
+export interface VolumeBindings {
+  bind: { claim: PersistentVolumeClaim; volume: PersistentVolume }[];
+  provision: PersistentVolumeClaim[];
+}
+
+interface Demand {
+  claim: PersistentVolumeClaim;
+  /** The node for which provisioning has already begun. */
+  selectedNode: string | undefined;
+  /** The volumes that the PVC may bind, best first. */
+  candidates: PersistentVolume[];
+  /** Returns the reason that no volume can be created for a node with these labels. */
+  provisioningProblem: (labels: Record<string, string>) => string | undefined;
+}
+
+export function awaitsNode(claim: PersistentVolumeClaim, snapshot: Snapshot): boolean {
+  const mode = snapshot.storageClass(storageClassOf(claim))?.volumeBindingMode;
+  return !claim.spec.volumeName && mode === "WaitForFirstConsumer";
+}
+
+/** Returns the demands of the PVCs that await a node. The smallest chooses first. */
+export function demandsOf(claims: readonly PersistentVolumeClaim[], snapshot: Snapshot): Demand[] {
+  return claims
+    .filter((claim) => awaitsNode(claim, snapshot))
+    .sort((a, b) => requestedBytes(a) - requestedBytes(b))
+    .map((claim) => {
+      const selectedNode = claim.metadata.annotations?.[selectedNodeAnnotation];
+      const candidates = selectedNode === undefined ? candidatesFor(claim, snapshot) : [];
+      return { claim, selectedNode, candidates, provisioningProblem: provisioningCheck(claim, snapshot) };
+    });
+}
+
+/** Meets the demands on one node. The bindings are valid only if there is no problem. */
+export function supply(
+  demands: readonly Demand[],
+  info: NodeInfo,
+): { bindings: VolumeBindings; problem: string | undefined } {
+  const bindings: VolumeBindings = { bind: [], provision: [] };
+  const isFree = (volume: PersistentVolume) =>
+    bindings.bind.every((each) => each.volume.metadata.name !== volume.metadata.name);
+  let problem: string | undefined;
+  for (const { claim, selectedNode = info.name, candidates, provisioningProblem } of demands) {
+    if (selectedNode !== info.name) return { bindings, problem: noVolumes };
+    const volume = candidates.find((each) => isFree(each) && isReachable(each, info));
+    if (volume === undefined) {
+      bindings.provision.push(claim);
+      problem ??= provisioningProblem(info.node.metadata.labels ?? {});
+    } else bindings.bind.push({ claim, volume });
+  }
+  return { bindings, problem };
+}
+
+/** Returns the suitable volumes by size. A volume that is pre-bound to the PVC is its only candidate. */
+function candidatesFor(claim: PersistentVolumeClaim, snapshot: Snapshot): PersistentVolume[] {
+  const { namespace, name, uid } = claim.metadata;
+  const { volumeMode = "Filesystem", accessModes = [], selector = {} } = claim.spec;
+  const neededBytes = requestedBytes(claim);
+  const usable = snapshot
+    .volumesOfClass(storageClassOf(claim))
+    .filter(
+      ({ metadata, spec }) => !metadata.deletionTimestamp && (spec.volumeMode ?? "Filesystem") === volumeMode,
+    )
+    .filter((volume) => sizeOf(volume) >= neededBytes);
+  const preBound = usable.find(
+    ({ spec: { claimRef } }) =>
+      claimRef?.name === name && claimRef?.namespace === namespace && (claimRef?.uid ?? uid) === uid,
+  );
+  if (preBound !== undefined) return [preBound];
+  return usable
+    .filter(({ spec, status }) => spec.claimRef === undefined && status.phase === "Available")
+    .filter(({ spec }) => accessModes.every((mode) => spec.accessModes?.includes(mode)))
+    .filter(({ metadata }) => matchesLabelSelector(selector, metadata.labels))
+    .sort((a, b) => sizeOf(a) - sizeOf(b));
+}
+
+function provisioningCheck(claim: PersistentVolumeClaim, snapshot: Snapshot): Demand["provisioningProblem"] {
+  const className = storageClassOf(claim);
+  const { provisioner = noProvisioner, allowedTopologies = [] } = snapshot.storageClass(className) ?? {};
+  if (provisioner === noProvisioner) return () => noVolumes;
+  // Capacity is reported only by drivers that set `storageCapacity`.
+  const pools = snapshot.csiDriver(provisioner)?.spec.storageCapacity
+    ? snapshot
+        .storageCapacities(className)
+        .filter(
+          (each) => quantityValue(each.maximumVolumeSize ?? each.capacity ?? "-1") >= requestedBytes(claim),
+        )
+    : undefined;
+  return (labels) => {
+    const isAllowed = allowedTopologies.some(({ matchLabelExpressions = [] }) =>
+      matchLabelExpressions.every(({ key, values }) => values.includes(labels[key] ?? "")),
+    );
+    if (allowedTopologies.length > 0 && !isAllowed) return noVolumes;
+    const hasSpace = pools?.some(({ nodeTopology }) => matchesLabelSelector(nodeTopology, labels)) ?? true;
+    return hasSpace ? undefined : "node(s) did not have enough free storage";
+  };
+}
+
+function sizeOf(volume: PersistentVolume): number {
+  return quantityValue(volume.spec.capacity?.["storage"] ?? "0");
+}
+
+function requestedBytes(claim: PersistentVolumeClaim): number {
+  return quantityValue(claim.spec.resources?.requests?.["storage"] ?? "0");
+}
+
+export function isReachable(volume: PersistentVolume, { node }: NodeInfo): boolean {
+  const required = volume.spec.nodeAffinity?.required;
+  return required === undefined || selectsNode(required, node);
+}
