@@ -143,9 +143,9 @@ export interface Controller {
   };
   /**
    * Workers for each lane of the work queue; default 1. Plans of different keys can therefore always overlap.
-   * "serial" runs one plan at a time, for controllers whose keys compete for a shared resource.
+   * Keys that compete for a resource need a precondition on the write, or must reserve it before they yield.
    */
-  concurrency?: number | "serial";
+  concurrency?: number;
   /**
    * The minimum interval between two plans for the same key. Use it for plans that read many objects, hundreds of which
    * may change together. Default 0.

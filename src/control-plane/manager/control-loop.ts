@@ -32,8 +32,7 @@ export interface ControlLoopOptions {
 /** One run of a plan. */
 interface Attempt {
   key: string;
-  /** The worker's queue lane, or undefined for the single worker of a serial controller. */
-  lane: Lane | undefined;
+  lane: Lane;
   hasStalled: boolean;
   isWorkerReplaced: boolean;
 }
@@ -64,7 +63,6 @@ export class ControlLoop {
     const { controller } = this.#options;
     for (const key of controller.initialKeys ?? []) this.add(key);
     const { concurrency = 1 } = controller;
-    if (concurrency === "serial") return void this.#runWorker(undefined);
     for (const lane of lanes) for (let worker = 0; worker < concurrency; worker++) void this.#runWorker(lane);
   }
 
@@ -107,7 +105,7 @@ export class ControlLoop {
     }
   }
 
-  async #runWorker(lane: Lane | undefined): Promise<void> {
+  async #runWorker(lane: Lane): Promise<void> {
     for (;;) {
       const key = await this.#queue.take(lane);
       if (key === undefined) return;
@@ -177,7 +175,7 @@ export class ControlLoop {
 
   #onStall(attempt: Attempt): void {
     attempt.hasStalled = true;
-    if (attempt.lane === undefined || attempt.lane === "retry") return;
+    if (attempt.lane === "retry") return;
     if (attempt.isWorkerReplaced || this.#replacedWorkers >= maxReplacedWorkers) return;
     attempt.isWorkerReplaced = true;
     this.#replacedWorkers++;

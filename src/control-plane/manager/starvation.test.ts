@@ -47,14 +47,7 @@ test("the number of hanging requests is bounded", async (t) => {
   assert.equal(loop.requests.peak, 5 + 64);
 });
 
-test("a serial controller runs one plan at a time, and a new key overtakes the retries", async (t) => {
-  const loop = startLoop(t, periodicController("serial"), 2000);
-  await loop.addFailing(50, 301_000);
-  assert.equal((await loop.requestTimesOfNewKey())[0], 1000);
-  assert.equal(loop.requests.peak, 1);
-});
-
-function periodicController(concurrency: number | "serial"): Controller {
+function periodicController(concurrency: number): Controller {
   return {
     name: "test",
     triggers: [],

@@ -32,7 +32,6 @@ export const compatibilityClassController: Controller = {
   name: "compatibility-classes",
   triggers: [on(configMaps, () => Object.keys(resources), isAddonsConfigChange)],
   writes: [configMaps, ...Object.values(resources)],
-  concurrency: "serial",
   *plan(view, key) {
     const kind = key as ClassKind;
     const state = view.get(configMaps, settingsNamespace, addonsName);

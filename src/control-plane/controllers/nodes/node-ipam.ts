@@ -12,9 +12,11 @@ import {
   parseIp,
   addressBitLength,
 } from "#kube/kinds/ip.ts";
-import { on, patch, record, self } from "../controller.ts";
+import { on, patch, record, requeueAfter, self } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { nodes, pods } from "../kubernetes.ts";
+
+const reservationPollMs = 1000;
 
 interface Range {
   block: Cidr;
@@ -24,12 +26,13 @@ interface Range {
   next: number;
 }
 
-/** `clusterCidr` is one CIDR, or one per IP family. Plans run serially, so no CIDR is allocated twice. */
+/** `clusterCidr` is one CIDR, or one per IP family. */
 export function nodeIpamController(clusterCidr: string): Controller {
   const ranges = splitCidrs(clusterCidr).map((text) => {
     const block = parseCidr(text)!;
     return { block, nodeBits: nodeBitsOf(block), next: 0 };
   });
+  const reserved = new Set<string>();
   return {
     name: "node-ipam-controller",
     eventSource: "cidrAllocator",
@@ -39,8 +42,7 @@ export function nodeIpamController(clusterCidr: string): Controller {
     ],
     reads: [pods],
     writes: [nodes],
-    concurrency: "serial",
-    plan: (view, key) => planPodCidrs(view, key, ranges),
+    plan: (view, key) => planPodCidrs(view, key, ranges, reserved),
   };
 }
 
@@ -57,22 +59,30 @@ function nodeBitsOf({ family, bits }: Cidr): number {
   return bits <= 56 ? 64 : bits + 16;
 }
 
-function* planPodCidrs(view: View, key: string, ranges: readonly Range[]): Plan {
+/** `reserved` holds the CIDRs that are being written, which the view does not show yet. */
+function* planPodCidrs(view: View, key: string, ranges: readonly Range[], reserved: Set<string>): Plan {
   const node = view.get(nodes, undefined, key);
   if (node === undefined || (node.spec.podCIDR ?? "") !== "" || node.metadata.deletionTimestamp !== undefined)
     return;
-  const isFree = (block: string) => !overlapsNode(view, block, ranges);
+  const isFree = (block: string) => !reserved.has(block) && !overlapsNode(view, block, ranges);
   const blocks = ranges.flatMap(
     (range) => cidrsUsedByPods(view, key, range).find(isFree) ?? nextFreeCidr(range, isFree) ?? [],
   );
   if (blocks.length < ranges.length) {
+    // No trigger reports that a failed write has freed its CIDRs.
+    if (reserved.size > 0) return yield* requeueAfter(reservationPollMs);
     yield* record(node, "Normal", "CIDRNotAvailable", `Node ${key} status is now: CIDRNotAvailable`);
     return;
   }
-  yield* patch(nodes, node, "merge", {
-    metadata: { resourceVersion: node.metadata.resourceVersion },
-    spec: { podCIDR: blocks[0], podCIDRs: blocks },
-  });
+  for (const block of blocks) reserved.add(block);
+  try {
+    yield* patch(nodes, node, "merge", {
+      metadata: { resourceVersion: node.metadata.resourceVersion },
+      spec: { podCIDR: blocks[0], podCIDRs: blocks },
+    });
+  } finally {
+    for (const block of blocks) reserved.delete(block);
+  }
 }
 
 /** An administrator can assign a CIDR of any size to a Node, and only one of two overlapping CIDRs is routed. */

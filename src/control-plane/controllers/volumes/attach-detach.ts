@@ -33,21 +33,30 @@ import type { DesiredAttachment } from "./desired-attachments.ts";
 /** After this time, an unused volume is detached from an unhealthy node even if the node reports it as in use. */
 const unmountTimeoutMs = 360_000;
 const attachTimeoutMs = 120_000;
+const reservationPollMs = 1000;
 
 /** A node's attached, attaching and detaching volumes by unique name. Non-CSI disks have no VolumeAttachment. */
 type ActualVolumes = Map<string, VolumeAttachment | undefined>;
 /** The time at which each volume became unused, by node and unique name. */
 type IdleSince = Map<string, Map<string, number>>;
+/** The volumes that running plans are attaching, by node. The view shows them only after the write. */
+type Reserved = Map<string, Set<string>>;
 
 export function attachDetachController(): Controller {
   const idleSince: IdleSince = new Map();
+  const reserved: Reserved = new Map();
   return {
     name: "attachdetach-controller",
     triggers: attachmentTriggers,
     writes: [volumeAttachments, nodes],
-    // Plans run serially, so that two nodes cannot attach the same volume.
-    concurrency: "serial",
-    plan: (view, key, nowMs, monotonicMs) => planNode(view, key, { nowMs, monotonicMs }, idleSince),
+    *plan(view, key, nowMs, monotonicMs) {
+      reserved.set(key, new Set());
+      try {
+        yield* planNode(view, key, { nowMs, monotonicMs }, idleSince, reserved);
+      } finally {
+        reserved.delete(key);
+      }
+    },
   };
 }
 
@@ -56,13 +65,14 @@ function* planNode(
   key: string,
   time: { nowMs: number; monotonicMs: number },
   idleSince: IdleSince,
+  reserved: Reserved,
 ): Plan {
   const node = view.get(nodes, undefined, key);
   if (node !== undefined && node.metadata.annotations?.[managedAnnotation] !== "true") return;
   const [desiredVolumes, actual] = [desiredAttachmentsOf(view, key), yield* actualVolumesOf(view, key, node)];
   // A volume that fails to attach must not keep the node's other volumes from being reported or detached.
   const errors = yield* collectErrors(node === undefined ? [] : desiredVolumes, function* ([name, desired]) {
-    if (!actual.has(name)) yield* attach(view, key, name, desired, actual);
+    if (!actual.has(name)) yield* attach(view, key, name, desired, actual, reserved);
     if (actual.has(name) && !attachedTo(node).includes(name))
       yield* recordAttachResult(actual.get(name), desired, time.nowMs);
   });
@@ -105,11 +115,15 @@ function* attach(
   name: string,
   desired: DesiredAttachment,
   actual: ActualVolumes,
+  reserved: Reserved,
 ): Plan {
   const holders = allowsManyNodes(desired) ? [] : holdersOf(view, name).filter((each) => each !== nodeName);
   const driver = desired.volume?.spec.csi?.driver;
-  if (holders.length > 0) yield* recordMultiAttachError(view, name, desired, holders);
-  else if (driver === undefined) actual.set(name, undefined);
+  if (holders.length > 0) return yield* recordMultiAttachError(view, name, desired, holders);
+  if (!allowsManyNodes(desired) && reserved.values().some((names) => names.has(name)))
+    return yield* requeueAfter(reservationPollMs);
+  reserved.get(nodeName)!.add(name);
+  if (driver === undefined) actual.set(name, undefined);
   else
     try {
       yield* create(volumeAttachments, {

@@ -1,6 +1,8 @@
 /**
  * Binds PVCs to PVs and maintains their phases. A binding takes four idempotent writes (PV, PV status, PVC, PVC
  * status), so an interrupted binding can be resumed. Only external provisioners create volumes.
+ *
+ * Two PVCs may choose the same PV. The first write requires the PV's resourceVersion, so only one of them binds it.
  */
 import { commandToProvide } from "#kube/contracts/compatibility-classes.ts";
 import { defaultStorageClass, specifiesStorageClass, storageClassOf } from "#kube/kinds/default-class.ts";
@@ -43,8 +45,6 @@ export const volumeBinderController: Controller = {
     on(pods, claimKeysOfPod, (pod, old) => pod?.spec.nodeName !== old?.spec.nodeName),
   ],
   writes: [persistentVolumeClaims, persistentVolumes],
-  // Plans run serially, so that two PVCs cannot bind the same PV.
-  concurrency: "serial",
   plan: planKey,
 };
 
