@@ -1,7 +1,7 @@
 /**
  * Implements strategic merge patch: a merge patch in which lists can merge by key, with the directives $patch,
- * $retainKeys, $setElementOrder/x and $deleteFromPrimitiveList/x. Rules and error messages follow k8s.io/apimachinery,
- * pkg/util/strategicpatch. List ordering follows the design proposal "preserve order in strategic merge patch".
+ * $retainKeys, $setElementOrder/x and $deleteFromPrimitiveList/x. Each object of a patch is read as a sequence of edits,
+ * and an edit maps the old value of one field to its new value. Results and error messages match upstream's.
  */
 import { StatusError } from "#lib/base/errors.ts";
 import type { Schema } from "#kube/kinds/schema.ts";
@@ -9,6 +9,7 @@ import { findSchema } from "#kube/kinds/schemas.ts";
 import { goText, goTypeName } from "#kube/kinds/go/json-value.ts";
 import { elementSchema, memberSchema, resolveSchema } from "./apply/schema-tree.ts";
 import type { SchemaLookup } from "./apply/schema-tree.ts";
+import { arrange, asList, asObject, checkUniform, identityOf, patchFailure } from "./strategic-lists.ts";
 import { cloneJson, isObject, getOwn, setMember } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 
@@ -31,327 +32,199 @@ export function applyStrategicMergePatch(
       `json: cannot unmarshal ${type} into Go value of type map[string]interface {}`,
     );
   }
-  return mergeMap(cloneJson(doc), patch, resolveSchema(schema, lookup), lookup);
+  return patchObject(cloneJson(doc), patch, { schema: resolveSchema(schema, lookup), lookup });
 }
 
 const directive = "$patch";
-const retainKeys = "$retainKeys";
 const deletePrefix = "$deleteFromPrimitiveList";
 const orderPrefix = "$setElementOrder";
 
-/** Mutates both maps, which become part of the result. */
-function mergeMap(
-  original: JsonObject,
-  patch: JsonObject,
-  schema: Schema | undefined,
-  lookup: SchemaLookup,
-): JsonObject {
-  if (Object.hasOwn(patch, directive)) {
-    if (patch[directive] === "delete") return {};
-    if (patch[directive] !== "replace") throw badDirective(patch);
-    delete patch[directive];
-    return patch;
-  }
-  applyRetainKeys(original, patch);
-  applyElementOrders(original, patch, schema, lookup);
-  for (const patchKey of Object.keys(patch)) {
-    const value = patch[patchKey];
-    const isDeletion = patchKey.startsWith(deletePrefix);
-    const key = isDeletion ? directiveTarget(patchKey, deletePrefix) : patchKey;
-    if (value === null) {
-      delete original[key];
-      continue;
-    }
-    const current = getOwn(original, key);
-    if (current === undefined || goTypeName(current) !== goTypeName(value)) {
-      if (isDeletion) continue;
-      dropNulls(value);
-      const inserted = withoutPatchDirectives(value);
-      if (inserted === undefined) delete original[key];
-      else setMember(original, key, inserted);
-      continue;
-    }
-    const fieldSchema = memberSchema(schema, key, lookup);
-    const strategy = patchStrategy(fieldSchema);
-    if (isObject(current) && isObject(value))
-      setMember(
-        original,
-        key,
-        strategy === "replace" ? value : mergeMap(current, value, fieldSchema, lookup),
-      );
-    else if (Array.isArray(current) && Array.isArray(value))
-      setMember(
-        original,
-        key,
-        strategy === "merge" || isDeletion
-          ? mergeList(current, value, fieldSchema, lookup, isDeletion)
-          : value,
-      );
-    else setMember(original, key, value);
-  }
-  return original;
+/** The value of `$patch`, or "edit" for an object without it. */
+type Verb = "edit" | "delete" | "replace";
+
+interface FieldType {
+  schema: Schema | undefined;
+  lookup: SchemaLookup;
 }
 
-/**
- * Returns the field's patch strategy. Ignores retainKeys, because its directive is applied regardless of the schema.
- */
-function patchStrategy(schema: Schema | undefined): string {
-  const strategies = (schema?.["x-kubernetes-patch-strategy"] ?? "").split(",");
-  return strategies.find((each) => each !== "retainKeys") ?? "";
-}
+/** Undefined stands for an absent field, as the old value and as the new one. The old value may be mutated. */
+type Edit = (old: unknown, type: FieldType) => unknown;
 
-function directiveTarget(key: string, prefix: string): string {
-  if (key.startsWith(`${prefix}/`)) return key.slice(prefix.length + 1);
-  throw new StatusError(
-    "BadRequest",
-    prefix === deletePrefix
-      ? "invalid patch format of primitive list"
-      : "invalid patch format of setElementOrder list",
-  );
-}
-
-/** Removes the keys of `original` that are not listed in the patch's $retainKeys. */
-function applyRetainKeys(original: JsonObject, patch: JsonObject): void {
-  if (!Object.hasOwn(patch, retainKeys)) return;
-  const keys = patch[retainKeys];
-  delete patch[retainKeys];
-  const malformed = new StatusError("BadRequest", "invalid patch format of retainKeys");
-  if (!Array.isArray(keys)) throw malformed;
-  const retained = new Set<unknown>(keys);
-  for (const key of Object.keys(patch)) {
-    if (patch[key] === null || key.startsWith(deletePrefix) || key.startsWith(orderPrefix)) continue;
-    if (!retained.has(key)) throw malformed;
-  }
-  for (const key of Object.keys(original)) if (!retained.has(key)) delete original[key];
-}
-
-/**
- * Merges and orders each list that has a $setElementOrder directive, and removes the list and the directive from the
- * patch.
- */
-function applyElementOrders(
-  original: JsonObject,
-  patch: JsonObject,
-  schema: Schema | undefined,
-  lookup: SchemaLookup,
-): void {
-  for (const orderKey of Object.keys(patch)) {
-    if (!orderKey.startsWith(orderPrefix)) continue;
-    const order = asList(patch[orderKey]);
-    delete patch[orderKey];
-    const key = directiveTarget(orderKey, orderPrefix);
-    const current = Object.hasOwn(original, key) ? asList(original[key]) : undefined;
-    const change = Object.hasOwn(patch, key) ? asList(patch[key]) : undefined;
-    const fieldSchema = memberSchema(schema, key, lookup);
-    const mergeKey = fieldSchema?.["x-kubernetes-patch-merge-key"] ?? "";
-    checkPatchFollowsOrder(change ?? [], order, mergeKey);
-    if (current === undefined && change === undefined) continue;
-    let merged = current ?? (withoutPatchDirectives(change) as unknown[]);
-    if (current !== undefined && change !== undefined)
-      merged =
-        patchStrategy(fieldSchema) === "merge"
-          ? mergeList([...current], change, fieldSchema, lookup, false)
-          : change;
-    requireSameElementTypes(current ?? [], change ?? []);
-    setMember(original, key, orderElements(merged, order, current ?? [], mergeKey));
-    delete patch[key];
-  }
-}
-
-function asList(value: unknown): unknown[] {
-  if (Array.isArray(value)) return value;
-  throw internalError(
-    `expected a []interface {}, but received a ${value === null ? "%!s(<nil>)" : goTypeName(value)}`,
-  );
-}
-
-/** Checks that the patch's elements, except deletions, appear in the order list in the same order. */
-function checkPatchFollowsOrder(patch: unknown[], order: unknown[], mergeKey: string): void {
-  if (patch.length === 0 || order.length === 0) return;
-  const kept = patch.filter((each) => mergeKey === "" || mapOf(each)[directive] !== "delete");
-  let next = 0;
-  let position = 0;
-  while (next < kept.length && position < order.length) {
-    const element = kept[next];
-    if (isObject(element) && Object.hasOwn(element, directive)) next++;
-    else if (keyOf(element, mergeKey) === keyOf(order[position++], mergeKey)) next++;
-  }
-  if (next < kept.length)
-    throw internalError(
-      `The order in patch list:\n${goText(patch)}\n doesn't match ${orderPrefix} list:\n${goText(order)}\n`,
+function patchObject(target: JsonObject, patch: JsonObject, { schema, lookup }: FieldType): JsonObject {
+  const verb = verbOf(patch);
+  if (verb === "replace") delete patch[directive];
+  if (verb !== "edit") return verb === "replace" ? patch : {};
+  for (const [field, edit] of editsOf(patch, target))
+    store(
+      target,
+      field,
+      edit(getOwn(target, field), { schema: memberSchema(schema, field, lookup), lookup }),
     );
+  return target;
 }
 
-function mergeList(
-  current: unknown[],
-  patch: unknown[],
-  schema: Schema | undefined,
-  lookup: SchemaLookup,
-  isDeletion: boolean,
-): unknown[] {
-  if (current.length === 0 && patch.length === 0) return current;
-  requireSameElementTypes(current, patch);
-  if (!isObject(current[0] ?? patch[0])) {
-    if (isDeletion) {
-      const deleted = new Set(patch);
-      return current.filter((each) => !deleted.has(each));
-    }
-    return orderElements([...new Set([...current, ...patch])], patch, current, "");
+function* editsOf(patch: JsonObject, target: JsonObject): Iterable<[field: string, edit: Edit]> {
+  for (const field of unretainedFields(patch, target)) yield [field, assign(null)];
+  // An order includes the change to its list, so it must be read first.
+  for (const key of Object.keys(patch).filter((each) => each.startsWith(orderPrefix))) {
+    const order = asList(take(patch, key));
+    const field = fieldOf(key, orderPrefix, "setElementOrder list");
+    yield [field, assignInOrder(take(patch, field), order)];
   }
-  const mergeKey = schema?.["x-kubernetes-patch-merge-key"] ?? "";
-  if (mergeKey === "") throw internalError("cannot merge lists without merge key for type struct");
-  const { base, changes } = applyElementDirectives(current, patch as JsonObject[], mergeKey);
-  const element = elementSchema(schema, lookup);
-  const merged = [...base];
-  for (const change of changes) {
-    const key = keyOf(change, mergeKey);
-    const index = merged.findIndex((each) => isObject(each) && each[mergeKey] === key);
-    if (index < 0) merged.push(change);
-    else merged[index] = mergeMap(merged[index] as JsonObject, change, element, lookup);
-  }
-  return orderElements(merged, changes, base, mergeKey);
+  for (const key of Object.keys(patch))
+    yield key.startsWith(deletePrefix)
+      ? [fieldOf(key, deletePrefix, "primitive list"), subtract(patch[key])]
+      : [key, assign(patch[key])];
 }
 
-/** Applies the list elements that have a `$patch` directive, and returns the other elements as `changes`. */
-function applyElementDirectives(
-  current: unknown[],
-  patch: JsonObject[],
-  mergeKey: string,
-): { base: unknown[]; changes: JsonObject[] } {
-  let base = current;
-  let replaces = false;
-  const changes: JsonObject[] = [];
-  for (const element of patch) {
-    if (!Object.hasOwn(element, directive)) changes.push(element);
-    else if (element[directive] === "delete") {
-      const key = keyOf(element, mergeKey);
-      base = base.filter((each) => !(isObject(each) && each[mergeKey] === key));
-    } else if (element[directive] === "replace") replaces = true;
-    else if (element[directive] === "merge")
-      throw internalError("merging lists cannot yet be specified in the patch");
-    else throw badDirective(element);
+/** The edit `field: change`. */
+function assign(change: unknown): Edit {
+  return (old, type) => {
+    if (change === null) return undefined;
+    if (goTypeName(old) !== goTypeName(change)) return asLiteral(dropNulls(change));
+    if (Array.isArray(change) && hasStrategy(type, "merge")) return patchList(asList(old), change, type);
+    return isObject(change) && !hasStrategy(type, "replace")
+      ? patchObject(asObject(old), change, type)
+      : change;
+  };
+}
+
+/** The edit `$deleteFromPrimitiveList/field: change`. Upstream merges anything but a list of scalars instead. */
+function subtract(change: unknown): Edit {
+  return (old, type) => {
+    if (change !== null && goTypeName(old) !== goTypeName(change)) return old;
+    if (!Array.isArray(old) || !Array.isArray(change)) return assign(change)(old, type);
+    if (isObject(old[0] ?? change[0])) return patchList(old, change, type);
+    checkUniform(old, change);
+    const unwanted = new Set(change);
+    return old.filter((each) => !unwanted.has(each));
+  };
+}
+
+/** The edit `$setElementOrder/field: order`, with `field: change` if the patch has that too. */
+function assignInOrder(change: unknown, order: unknown[]): Edit {
+  return (old, type) => {
+    const [live, changes, mergeKey] = [asList(old), asList(change), mergeKeyOf(type)];
+    if (order.length > 0 && !agreesWithOrder(changes, order, mergeKey))
+      throw patchFailure(
+        `The order in patch list:\n${goText(changes)}\n doesn't match ${orderPrefix} list:\n${goText(order)}\n`,
+      );
+    const value =
+      old === undefined ? asLiteral(change) : change === undefined ? old : assign(change)(old, type);
+    if (value === undefined) return undefined;
+    if (live.length + changes.length === 0) throw patchFailure("no elements in any of the given slices");
+    checkUniform(live, changes);
+    return arrange(asList(value), order, live, mergeKey);
+  };
+}
+
+/** True if the changes are a subsequence of the order. Only deletions may follow the order's last element. */
+function agreesWithOrder(changes: unknown[], order: unknown[], mergeKey: string): boolean {
+  let unread = 0;
+  return changes
+    .filter((each) => mergeKey === "" || asObject(each)[directive] !== "delete")
+    .every((each) => {
+      while (unread < order.length)
+        if (hasDirective(each) || identityOf(each, mergeKey) === identityOf(order[unread++], mergeKey))
+          return true;
+      return false;
+    });
+}
+
+/** A list of scalars is patched as a set, and a list of objects as a table whose primary key is the merge key. */
+function patchList(live: unknown[], changes: unknown[], type: FieldType): unknown[] {
+  checkUniform(live, changes);
+  if (!isObject(live[0] ?? changes[0]))
+    return arrange([...new Set([...live, ...changes])], changes, live, "");
+  const mergeKey = mergeKeyOf(type);
+  if (mergeKey === "") throw patchFailure("cannot merge lists without merge key for type struct");
+  const byVerb: Record<Verb, JsonObject[]> = { edit: [], delete: [], replace: [] };
+  for (const each of changes.map(asObject)) {
+    if (each[directive] === "merge") throw patchFailure("merging lists cannot yet be specified in the patch");
+    byVerb[verbOf(each)].push(each);
   }
-  return replaces ? { base: changes, changes: [] } : { base, changes };
+  const edits = byVerb.edit;
+  const deleted = new Set(byVerb.delete.map((each) => identityOf(each, mergeKey)));
+  if (byVerb.replace.length > 0) return arrange(edits, [], edits, mergeKey);
+  const survivors = live.map(asObject).filter((each) => !deleted.has(each[mergeKey]));
+  const rows = [...survivors];
+  const rowType = { ...type, schema: elementSchema(type.schema, type.lookup) };
+  for (const edit of edits) {
+    const identity = identityOf(edit, mergeKey);
+    const row = rows.find((each) => each[mergeKey] === identity);
+    if (row === undefined) rows.push(edit);
+    else patchObject(row, edit, rowType);
+  }
+  return arrange(rows, edits, survivors, mergeKey);
+}
+
+/** Returns the target's fields that `$retainKeys` omits. It must list every field that the patch sets. */
+function unretainedFields(patch: JsonObject, target: JsonObject): string[] {
+  const listed = take(patch, "$retainKeys");
+  if (listed === undefined) return [];
+  if (!Array.isArray(listed)) throw badFormat("retainKeys");
+  const retained = new Set(listed);
+  const omitted = (object: JsonObject) => Object.keys(object).filter((key) => !retained.has(key));
+  const setsField = (key: string) =>
+    patch[key] !== null && !key.startsWith(deletePrefix) && !key.startsWith(orderPrefix);
+  if (omitted(patch).some(setsField)) throw badFormat("retainKeys");
+  return omitted(target);
 }
 
 /**
- * Orders a merged list. Elements in `patchOrder` follow that order. The others keep their relative order and are
- * interleaved as early as the order of the live list allows.
+ * Turns a part of the patch that has nothing to merge with into a plain value. Objects with `$patch` vanish, and other
+ * directives remain as unknown fields.
  */
-function orderElements(
-  merged: unknown[],
-  patchOrder: unknown[],
-  liveOrder: unknown[],
-  mergeKey: string,
-): unknown[] {
-  const patchPositions = positions(patchOrder, mergeKey);
-  const live = positions(liveOrder, mergeKey);
-  const fromPatch: unknown[] = [];
-  const serverOnly: unknown[] = [];
-  for (const each of merged) (patchPositions.has(keyOf(each, mergeKey)) ? fromPatch : serverOnly).push(each);
-  const position = (order: Map<unknown, number>, each: unknown) => order.get(keyOf(each, mergeKey)) ?? -1;
-  sortBy(fromPatch, (each) => position(patchPositions, each));
-  sortBy(serverOnly, (each) => position(live, each));
-  const result: unknown[] = [];
-  let next = 0;
-  for (const each of fromPatch) {
-    const limit = position(live, each);
-    while (next < serverOnly.length && limit >= 0) {
-      const candidate = position(live, serverOnly[next]);
-      if (candidate < 0 || candidate >= limit) break;
-      result.push(serverOnly[next++]);
-    }
-    result.push(each);
-  }
-  return [...result, ...serverOnly.slice(next)];
-}
-
-/** Go uses insertion sort for lists up to this length. */
-const insertionSortMax = 12;
-
-/**
- * Reproduces Go's sort. Upstream's comparison returns "less" if either element has no position, so such neighbours are
- * always swapped.
- */
-function sortBy(list: unknown[], position: (each: unknown) => number): void {
-  if (list.length > insertionSortMax) {
-    list.sort((a, b) => position(a) - position(b));
-    return;
-  }
-  for (let index = 1; index < list.length; index++)
-    for (let at = index; at > 0; at--) {
-      const [before, here] = [position(list[at - 1]), position(list[at])];
-      if (before >= 0 && here >= 0 && here >= before) break;
-      [list[at - 1], list[at]] = [list[at], list[at - 1]];
-    }
-}
-
-function positions(order: unknown[], mergeKey: string): Map<unknown, number> {
-  const result = new Map<unknown, number>();
-  for (const [index, each] of order.entries()) {
-    const key = keyOf(each, mergeKey);
-    if (!result.has(key)) result.set(key, index);
-  }
-  return result;
-}
-
-/** Returns an element's identity: the value of its merge key, or the scalar itself if the list has no merge key. */
-function keyOf(element: unknown, mergeKey: string): unknown {
-  if (mergeKey === "") return element;
-  const map = mapOf(element);
-  if (!Object.hasOwn(map, mergeKey))
-    throw internalError(`map: ${goText(map)} does not contain declared merge key: ${mergeKey}`);
-  return map[mergeKey];
-}
-
-function mapOf(element: unknown): JsonObject {
-  if (isObject(element)) return element;
-  throw internalError(
-    `expected a map[string]interface {}, but received a ${element === null ? "%!s(<nil>)" : goTypeName(element)}`,
-  );
-}
-
-function requireSameElementTypes(...lists: unknown[][]): void {
-  const all = lists.flat(1);
-  if (all.length === 0) throw internalError("no elements in any of the given slices");
-  const type = goTypeName(all[0]);
-  if (type === "[]interface {}") throw internalError("lists of lists are not supported");
-  if (all.some((each) => goTypeName(each) !== type))
-    throw internalError(`list element types are not identical: ${goText(lists)}`);
-}
-
-/**
- * Removes every map that has a `$patch` directive from a value that is inserted without merging. Other directives
- * remain as unknown fields. Returns undefined if the value itself is removed.
- */
-function withoutPatchDirectives(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withoutPatchDirectives).filter((each) => each !== undefined);
+function asLiteral(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(asLiteral).filter((each) => each !== undefined);
   if (!isObject(value)) return value;
-  if (Object.hasOwn(value, directive)) return undefined;
-  for (const key of Object.keys(value)) {
-    const member = withoutPatchDirectives(value[key]);
-    if (member === undefined) delete value[key];
-    else setMember(value, key, member);
-  }
+  if (hasDirective(value)) return undefined;
+  for (const key of Object.keys(value)) store(value, key, asLiteral(value[key]));
   return value;
 }
 
-function dropNulls(value: unknown): void {
-  if (Array.isArray(value)) for (const each of value) dropNulls(each);
-  else if (isObject(value))
-    for (const key of Object.keys(value)) {
-      if (value[key] === null) delete value[key];
-      else dropNulls(value[key]);
-    }
+function dropNulls(value: unknown): unknown {
+  if (Array.isArray(value)) value.forEach(dropNulls);
+  if (isObject(value))
+    for (const key of Object.keys(value)) store(value, key, dropNulls(value[key]) ?? undefined);
+  return value;
 }
 
-function badDirective(map: JsonObject): StatusError {
-  const value = map[directive];
-  const text = typeof value === "string" ? value : `%!s(${goTypeName(value)}=${goText(value)})`;
-  return internalError(`unknown patch type: ${text} in map: ${goText(map)}`);
+function verbOf(patch: JsonObject): Verb {
+  const verb = patch[directive];
+  if (verb === undefined || verb === "delete" || verb === "replace") return verb ?? "edit";
+  const text = typeof verb === "string" ? verb : `%!s(${goTypeName(verb)}=${goText(verb)})`;
+  throw patchFailure(`unknown patch type: ${text} in map: ${goText(patch)}`);
 }
 
-/** Upstream returns these errors with code 500 and no reason. */
-function internalError(message: string): StatusError {
-  return new StatusError("", message);
+function hasDirective(value: unknown): boolean {
+  return isObject(value) && Object.hasOwn(value, directive);
+}
+
+function fieldOf(key: string, prefix: string, description: string): string {
+  if (key[prefix.length] !== "/") throw badFormat(description);
+  return key.slice(prefix.length + 1);
+}
+
+function hasStrategy({ schema }: FieldType, strategy: "merge" | "replace"): boolean {
+  return schema?.["x-kubernetes-patch-strategy"]?.includes(strategy) === true;
+}
+
+function mergeKeyOf({ schema }: FieldType): string {
+  return schema?.["x-kubernetes-patch-merge-key"] ?? "";
+}
+
+function take(patch: JsonObject, key: string): unknown {
+  const value = getOwn(patch, key);
+  if (value !== undefined) delete patch[key];
+  return value;
+}
+
+function store(object: JsonObject, key: string, value: unknown): void {
+  if (value === undefined) delete object[key];
+  else setMember(object, key, value);
+}
+
+function badFormat(description: string): StatusError {
+  return new StatusError("BadRequest", `invalid patch format of ${description}`);
 }
