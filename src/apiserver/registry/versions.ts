@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { findSchema } from "#kube/kinds/schemas.ts";
-import type { Versions } from "#kube/patch/apply/managed-fields.ts";
+import type { Versions } from "#kube/patch/apply/managers.ts";
 import { cloneJson } from "#lib/base/json.ts";
 import type { Entry } from "./cache/entry.ts";
 import type { Resource, ResourceRegistry } from "./registry.ts";

@@ -1,166 +1,126 @@
 /**
- * Computes field sets from values and their schema: the fields that an object has, and the fields that were added,
- * modified or removed between two objects. Follows sigs.k8s.io/structured-merge-diff, package typed.
+ * Computes field sets from values and their schema: the fields that an object has, and those in which it differs from
+ * another. A set is assembled from its leaves upwards, directly as FieldsV1.
  */
 import { omitsZero, writesNull } from "#kube/kinds/go/go-types.ts";
 import type { Schema } from "#kube/kinds/schema.ts";
 import { nameOfSchema } from "#kube/kinds/schemas.ts";
 import { equalJson, isObject, getOwn } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
-import { FieldSetBuilder } from "./field-set.ts";
+import { emptySet, nodeOf } from "./field-set.ts";
 import type { FieldSet } from "./field-set.ts";
-import { elementSchema, isOpen, isFreeForm, memberSchema } from "./schema-tree.ts";
+import { elementSchema, isOpen } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
-import { deducedSchema, isNamedField, listElement, shapeOf } from "./typed-shape.ts";
+import { isNamedField, listElement, memberOrDeduced, shapeOf } from "./typed-shape.ts";
 import type { Shape } from "./typed-shape.ts";
-
-export interface Comparison {
-  added: FieldSet;
-  modified: FieldSet;
-  removed: FieldSet;
-}
 
 /** Returns the fields that are set in the value. An applier owns these fields of its configuration. */
 export function fieldsOf(value: unknown, schema: Schema | undefined, lookup: SchemaLookup): FieldSet {
-  const set = new FieldSetBuilder();
-  collect(value, schema, lookup, [], set);
-  return set.build();
-}
-
-function collect(
-  value: unknown,
-  schema: Schema | undefined,
-  lookup: SchemaLookup,
-  path: string[],
-  set: FieldSetBuilder,
-): void {
   const shape = shapeOf(schema, value);
-  if (shape === "granular-map") {
-    if (!isObject(value)) return;
+  const fields: Record<string, FieldSet> = {};
+  if (shape === "granular-map" && isObject(value))
     for (const key of Object.keys(value)) {
-      const member = value[key];
-      path.push(`f:${key}`);
-      collect(member, memberOrDeduced(schema, key, lookup), lookup, path, set);
-      const isLeaf = member === null || (isObject(member) && Object.keys(member).length === 0);
-      if (isLeaf || !isNamedField(schema, key)) set.add(path);
-      path.pop();
+      const [member, type] = [value[key], memberOrDeduced(schema, key, lookup)];
+      // A declared struct or list is only the path to its contents, and has no owner of its own.
+      const isBlank = member === null || (isObject(member) && hasNoChildren(member));
+      const isOwned = isIndivisible(shapeOf(type, member)) || isBlank || !isNamedField(schema, key);
+      const node = nodeOf(isOwned, fieldsOf(member, type, lookup));
+      if (node !== undefined) fields[`f:${key}`] = node;
     }
-  } else if ((shape === "set" || shape === "keyed-list") && schema !== undefined) {
-    if (!Array.isArray(value)) return;
-    const items = elementSchema(schema, lookup);
-    const keys = value.map((element) => listElement(schema, shape, element, lookup));
-    const duplicateKeys = new Set(keys.filter((key, index) => keys.indexOf(key) !== index));
-    for (const [index, key] of keys.entries()) {
-      path.push(key);
-      // The fields of elements with duplicate keys cannot be tracked individually.
-      if (!duplicateKeys.has(key)) collect(value[index], items, lookup, path, set);
-      set.add(path);
-      path.pop();
-    }
-  } else set.add(path);
+  else if (Array.isArray(value))
+    for (const [element, copies] of elementsOf(value, schema, lookup))
+      fields[element] = nodeOf(true, fieldsOf(soleOf(copies), elementSchema(schema, lookup), lookup))!;
+  return fields;
 }
 
-/**
- * Returns the changes from `before` to `after`. Pass `{}` for a missing object. Throws PathElementError if an element
- * of a changed list is missing its key.
- */
-export function compareObjects(
-  before: unknown,
-  after: unknown,
+/** For each of two values, the fields that the other one lacks or has with another value. */
+interface Difference {
+  left: FieldSet;
+  right: FieldSet;
+}
+
+/** Throws PathElementError if an element of a changed list is missing its key. */
+export function differingFields(
+  left: unknown,
+  right: unknown,
   schema: Schema | undefined,
   lookup: SchemaLookup,
-): Comparison {
-  const walk: Walk = {
-    added: new FieldSetBuilder(),
-    modified: new FieldSetBuilder(),
-    removed: new FieldSetBuilder(),
-    path: [],
-    lookup,
-  };
-  compare(before, after, schema, walk);
-  return { added: walk.added.build(), modified: walk.modified.build(), removed: walk.removed.build() };
+): Difference {
+  const result: Record<keyof Difference, Record<string, FieldSet>> = { left: {}, right: {} };
+  forEachPair(left, right, schema, lookup, (element, a, b, type) => {
+    const isOwnChange = differsItself(a, b, type);
+    const inner = typeof a === "object" || typeof b === "object" ? differingFields(a, b, type, lookup) : none;
+    const leftNode = nodeOf(isOwnChange && a !== undefined, inner.left);
+    const rightNode = nodeOf(isOwnChange && b !== undefined, inner.right);
+    if (leftNode !== undefined) result.left[element] = leftNode;
+    if (rightNode !== undefined) result.right[element] = rightNode;
+  });
+  return result;
 }
 
-interface Walk {
-  added: FieldSetBuilder;
-  modified: FieldSetBuilder;
-  removed: FieldSetBuilder;
-  path: string[];
-  lookup: SchemaLookup;
+const none: Difference = { left: emptySet, right: emptySet };
+
+/** A container differs itself only if its contents cannot express the change, as from null to {}. */
+function differsItself(a: unknown, b: unknown, schema: Schema | undefined): boolean {
+  if (a === undefined || b === undefined) return a !== b;
+  const shape = shapeOf(schema, a);
+  if (shape !== shapeOf(schema, b)) return true;
+  return (isIndivisible(shape) || (hasNoChildren(a) && hasNoChildren(b))) && !equalJson(a, b);
 }
 
-/** Undefined means absent, while null is a value. At most one of the two values is absent. */
-function compare(before: unknown, after: unknown, schema: Schema | undefined, walk: Walk): void {
-  if (before === after) return;
-  const shape = shapeOf(schema, after === undefined ? before : after);
-  // An untyped value can change its shape. The fields of the old shape must then be compared too.
-  const oldShape = before === undefined ? shape : shapeOf(schema, before);
-  if (oldShape !== shape) compareAs(oldShape, before, after, schema, walk);
-  compareAs(shape, before, after, schema, walk);
-}
-
-function compareAs(
-  shape: Shape,
-  before: unknown,
-  after: unknown,
+/** Pairs the children of two values that may differ. Undefined means absent, while null is a value. */
+function forEachPair(
+  left: unknown,
+  right: unknown,
   schema: Schema | undefined,
-  walk: Walk,
+  lookup: SchemaLookup,
+  visit: (element: string, a: unknown, b: unknown, type: Schema | undefined) => void,
 ): void {
-  const isMap = shape === "granular-map";
-  const isList = shape === "set" || shape === "keyed-list";
-  if ((!isMap && !isList) || (hasNoChildren(before) && hasNoChildren(after))) {
-    if (before === undefined) walk.added.add(walk.path);
-    else if (after === undefined) walk.removed.add(walk.path);
-    else if (!equalJson(before, after)) walk.modified.add(walk.path);
+  if (shapeOf(schema, isObject(left) ? left : right) === "granular-map") {
+    const ours = isObject(left) ? left : undefined;
+    const theirs = isObject(right) ? right : undefined;
+    const keys = Object.keys(ours ?? {});
+    for (const key in theirs) if (ours === undefined || !Object.hasOwn(ours, key)) keys.push(key);
+    for (const key of keys) {
+      const a = ours && memberOrZero(ours, key, schema);
+      const b = theirs && memberOrZero(theirs, key, schema);
+      // Most lists are unchanged, and then no keys need to be computed.
+      if (a === b || (Array.isArray(a) && equalJson(a, b))) continue;
+      visit(`f:${key}`, a, b, memberOrDeduced(schema, key, lookup));
+    }
     return;
   }
-  if (isMap) compareMaps(before, after, schema, walk);
-  else if (schema !== undefined) compareLists(before, after, schema, shape, walk);
-  if (before === undefined) walk.added.add(walk.path);
-  else if (after === undefined) walk.removed.add(walk.path);
+  const [ours, theirs] = [elementsOf(left, schema, lookup), elementsOf(right, schema, lookup)];
+  const type = elementSchema(schema, lookup);
+  for (const element of theirs.keys()) ours.getOrInsert(element, []);
+  for (const [element, a] of ours) {
+    const b = theirs.get(element) ?? [];
+    if (equalJson(a, b)) continue;
+    visit(element, soleOf(a), soleOf(b), type);
+    if (a.length > 1) visit(element, a, undefined, undefined);
+    if (b.length > 1) visit(element, undefined, b, undefined);
+  }
+}
+
+/** Groups a list's elements by their path element. An atomic list has none. */
+function elementsOf(list: unknown, schema: Schema | undefined, lookup: SchemaLookup): Map<string, unknown[]> {
+  const shape = shapeOf(schema, list);
+  if (!Array.isArray(list) || (shape !== "set" && shape !== "keyed-list")) return new Map();
+  return Map.groupBy(list, (each) => listElement(schema!, shape, each, lookup));
+}
+
+/** Elements with the same key count as one field without contents, because no path can tell them apart. */
+function soleOf(copies: readonly unknown[]): unknown {
+  return copies.length === 1 ? copies[0] : undefined;
+}
+
+function isIndivisible(shape: Shape): boolean {
+  return shape === "scalar" || shape === "atomic";
 }
 
 /** Returns true if the value is absent, null, empty, or a scalar. */
 function hasNoChildren(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return true;
-  return Array.isArray(value) ? value.length === 0 : Object.keys(value).length === 0;
-}
-
-function compareMaps(before: unknown, after: unknown, schema: Schema | undefined, walk: Walk): void {
-  const left = isObject(before) ? before : undefined;
-  const right = isObject(after) ? after : undefined;
-  if (left !== undefined)
-    for (const key of Object.keys(left))
-      compareMember(
-        key,
-        left[key],
-        right === undefined ? undefined : memberOrZero(right, key, schema),
-        schema,
-        walk,
-      );
-  if (right !== undefined)
-    for (const key of Object.keys(right))
-      if (left === undefined || !Object.hasOwn(left, key))
-        compareMember(
-          key,
-          left === undefined ? undefined : memberOrZero(left, key, schema),
-          right[key],
-          schema,
-          walk,
-        );
-}
-
-function compareMember(
-  key: string,
-  before: unknown,
-  after: unknown,
-  schema: Schema | undefined,
-  walk: Walk,
-): void {
-  if (before === after) return;
-  walk.path.push(`f:${key}`);
-  compare(before, after, memberOrDeduced(schema, key, walk.lookup), walk);
-  walk.path.pop();
+  return typeof value !== "object" || value === null || Object.keys(value).length === 0;
 }
 
 /**
@@ -176,100 +136,4 @@ function memberOrZero(object: JsonObject, key: string, schema: Schema | undefine
   if (writesNull(schemaName, key)) return null;
   // A non-zero numeric default is not the Go zero value. Defaulting sets it later, so it gets an owner.
   return typeof zero === "number" && (zero !== 0 || omitsZero(schemaName, key, "integer")) ? undefined : zero;
-}
-
-function compareLists(
-  before: unknown,
-  after: unknown,
-  schema: Schema,
-  shape: "set" | "keyed-list",
-  walk: Walk,
-): void {
-  // Fast path: most lists are unchanged, and then no keys need to be computed.
-  if (equalJson(before, after)) return;
-  const left = groupElements(before, schema, shape, walk.lookup);
-  const right = groupElements(after, schema, shape, walk.lookup);
-  const items = elementSchema(schema, walk.lookup);
-  for (const [element, values] of left)
-    compareElements(element, values, right.get(element) ?? [], items, walk);
-  for (const [element, values] of right)
-    if (!left.has(element)) compareElements(element, [], values, items, walk);
-}
-
-/**
- * Elements with duplicate keys are compared as one unit. An element's fields count as removed when a duplicate appears,
- * and as added when the duplicate disappears.
- */
-function compareElements(
-  element: string,
-  before: readonly unknown[],
-  after: readonly unknown[],
-  schema: Schema | undefined,
-  walk: Walk,
-): void {
-  if (before.length <= 1 && after.length <= 1) {
-    compareElement(element, before[0], after[0], schema, walk);
-    return;
-  }
-  if (equalJson(before, after)) return;
-  if (before.length === 1) compareElement(element, before[0], undefined, schema, walk);
-  if (after.length === 1) compareElement(element, undefined, after[0], schema, walk);
-  const set = before.length < 2 ? walk.added : after.length < 2 ? walk.removed : walk.modified;
-  walk.path.push(element);
-  set.add(walk.path);
-  walk.path.pop();
-}
-
-function groupElements(
-  list: unknown,
-  schema: Schema,
-  shape: "set" | "keyed-list",
-  lookup: SchemaLookup,
-): Map<string, unknown[]> {
-  const groups = new Map<string, unknown[]>();
-  for (const [key, element] of keyedElements(list, schema, shape, lookup)) {
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [element]);
-    else group.push(element);
-  }
-  return groups;
-}
-
-function compareElement(
-  element: string,
-  before: unknown,
-  after: unknown,
-  schema: Schema | undefined,
-  walk: Walk,
-): void {
-  if (before === after) return;
-  walk.path.push(element);
-  compare(before, after, schema, walk);
-  walk.path.pop();
-}
-
-export type KeyedElement = readonly [key: string, element: unknown];
-
-/** Pairs each list element with its path element, in order. Throws PathElementError if an element has no valid key. */
-export function keyedElements(
-  list: unknown,
-  schema: Schema,
-  shape: "set" | "keyed-list",
-  lookup: SchemaLookup,
-): KeyedElement[] {
-  return (Array.isArray(list) ? list : []).map((element) => [
-    listElement(schema, shape, element, lookup),
-    element,
-  ]);
-}
-
-export function memberOrDeduced(
-  schema: Schema | undefined,
-  key: string,
-  lookup: SchemaLookup,
-): Schema | undefined {
-  return (
-    memberSchema(schema, key, lookup) ??
-    (schema !== undefined && isFreeForm(schema) ? deducedSchema : undefined)
-  );
 }

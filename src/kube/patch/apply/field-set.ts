@@ -22,35 +22,6 @@ export function isMember(node: FieldSet): boolean {
   return isEmpty(node) || node["."] !== undefined;
 }
 
-/** Builds a set from paths. Do not call `add` after `build`. */
-export class FieldSetBuilder {
-  readonly #root: MutableNode = {};
-
-  /** Adds the field at the path, but not its parents. The root (an empty path) is never a member. */
-  add(path: readonly string[]): void {
-    const last = path.at(-1);
-    if (last === undefined) return;
-    let node = this.#root;
-    for (let at = 0; at < path.length - 1; at++) node = ensureBranch(node, path[at] as string);
-    const existing = node[last];
-    if (existing === undefined) node[last] = emptySet;
-    else if (existing !== emptySet) (existing as MutableNode)["."] = emptySet;
-  }
-
-  build(): FieldSet {
-    return this.#root;
-  }
-}
-
-/** Returns a child to which children can be added. If the child was a leaf member, it gets the "." marker. */
-function ensureBranch(parent: MutableNode, element: string): MutableNode {
-  const existing = parent[element];
-  if (existing !== undefined && existing !== emptySet) return existing as MutableNode;
-  const node: MutableNode = existing === undefined ? {} : { ".": emptySet };
-  parent[element] = node;
-  return node;
-}
-
 export function union(left: FieldSet, right: FieldSet): FieldSet {
   if (left === right || isEmpty(right)) return left;
   if (isEmpty(left)) return right;
@@ -122,16 +93,6 @@ export function intersection(left: FieldSet, right: FieldSet): FieldSet {
     if (node !== undefined) result[element] = node;
   }
   return result;
-}
-
-export function equalSets(left: FieldSet, right: FieldSet): boolean {
-  if (left === right) return true;
-  const elements = Object.keys(left);
-  if (elements.length !== Object.keys(right).length) return false;
-  return elements.every((element) => {
-    const rightNode = right[element];
-    return rightNode !== undefined && equalSets(left[element] as FieldSet, rightNode);
-  });
 }
 
 /** Returns the node without its "." marker. */

@@ -4,11 +4,10 @@
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Schema } from "#kube/kinds/schema.ts";
-import { isObject, getOwn, setMember } from "#lib/base/json.ts";
-import type { JsonObject } from "#lib/base/json.ts";
+import { deeplySorted, isObject, getOwn } from "#lib/base/json.ts";
 import { utf8 } from "#lib/base/utf8.ts";
-import { compareObjects, fieldsOf } from "./compare.ts";
-import { difference, union } from "./field-set.ts";
+import { differingFields, fieldsOf } from "./compare.ts";
+import { difference } from "./field-set.ts";
 import type { FieldSet } from "./field-set.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 
@@ -32,8 +31,7 @@ export function unchangedLastAppliedFields(
     return undefined;
   }
   if (!isObject(recorded)) return undefined;
-  const { added, modified } = compareObjects(live, recorded, schema, lookup);
-  return difference(fieldsOf(recorded, schema, lookup), union(added, modified));
+  return difference(fieldsOf(recorded, schema, lookup), differingFields(recorded, live, schema, lookup).left);
 }
 
 /** Writes the configuration to the annotation if the object already has it. */
@@ -41,23 +39,14 @@ export function refreshLastApplied(object: KubeObject, configuration: KubeObject
   const { annotations } = object.metadata;
   if (annotations === undefined || getOwn(annotations, annotation) === undefined) return;
   const { [annotation]: _recorded, ...others } = configuration.metadata?.annotations ?? {};
-  const text = `${sortedJson({
+  const recorded = deeplySorted({
     ...configuration,
     metadata: {
       ...configuration.metadata,
       ...(configuration.metadata?.annotations === undefined ? {} : { annotations: others }),
     },
-  })}\n`;
-  annotations[annotation] = text;
+  });
+  annotations[annotation] = `${JSON.stringify(recorded)}\n`;
   const sizeBytes = utf8(Object.entries(annotations).flat().join("")).length;
   if (sizeBytes > annotationsBytesMax) delete annotations[annotation];
-}
-
-function sortedJson(value: unknown): string {
-  return JSON.stringify(value, (_key, member: unknown) => {
-    if (!isObject(member)) return member;
-    const sorted: JsonObject = {};
-    for (const key of Object.keys(member).sort()) setMember(sorted, key, member[key]);
-    return sorted;
-  });
 }

@@ -11,19 +11,10 @@ import type { Schema } from "#kube/kinds/schema.ts";
 import { isExplicitlyEmpty } from "#kube/kinds/decode.ts";
 import { findSchema } from "#kube/kinds/schemas.ts";
 import { cloneJson, equalJson, isObject } from "#lib/base/json.ts";
-import { compareObjects, fieldsOf } from "./compare.ts";
-import type { Comparison } from "./compare.ts";
+import { differingFields, fieldsOf } from "./compare.ts";
 import { conflictError, withoutFields } from "./conflict.ts";
 import type { OwnedConflict } from "./conflict.ts";
-import {
-  difference,
-  equalSets,
-  FieldSetBuilder,
-  intersection,
-  isEmpty,
-  recursiveDifference,
-  union,
-} from "./field-set.ts";
+import { difference, emptySet, intersection, isEmpty, recursiveDifference, union } from "./field-set.ts";
 import type { FieldSet } from "./field-set.ts";
 import { unchangedLastAppliedFields, refreshLastApplied } from "./last-applied.ts";
 import {
@@ -33,21 +24,14 @@ import {
   idOf,
   identityOf,
   parseEntries,
-  withoutEmptyManagers,
 } from "./managers.ts";
-import type { Manager, Managers } from "./managers.ts";
-import { mergeConfig, removeFields, withNamedFields } from "./merge.ts";
+import type { Manager, Managers, Versions } from "./managers.ts";
+import { mergeConfig } from "./merge.ts";
+import { prune } from "./prune.ts";
 import { resolveSchema } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 import { PathElementError } from "./typed-shape.ts";
 import { requireTyped } from "./validate-typed.ts";
-
-/** The versions in which the kind is served. */
-export interface Versions {
-  /** Returns undefined if the version is not served. */
-  find(apiVersion: string): { schema: Schema | undefined } | undefined;
-  convert(object: KubeObject, apiVersion: string): KubeObject;
-}
 
 interface FieldsRequest {
   /** The field manager's name. */
@@ -132,11 +116,7 @@ export function applyPatch(request: ApplyRequest): KubeObject {
   if (managers.size === 0 && live !== undefined)
     managers = trackUpdate({ ...request, manager: "before-first-apply" }, undefined, live, managers);
 
-  const identity = identityOf({
-    manager,
-    operation: "Apply",
-    ...(subresource === undefined || subresource === "" ? {} : { subresource }),
-  });
+  const identity = identityOf({ manager, operation: "Apply", subresource: subresource ?? "" });
   const id = idOf(identity);
   const last = managers.get(id);
   const ignored = setOf(request.resetFields);
@@ -152,6 +132,7 @@ export function applyPatch(request: ApplyRequest): KubeObject {
     last,
     owners,
     request,
+    lookup,
   );
 
   const changes = changesByVersion(request, base, merged);
@@ -168,7 +149,7 @@ export function applyPatch(request: ApplyRequest): KubeObject {
   }
   const isNoop = live !== undefined && equalJson(base, merged);
   const result = cloneJson(isNoop ? base : merged);
-  const finalManagers = new Map(withoutEmptyManagers(releaseChangedFields(owners, id, changes)));
+  const finalManagers = releaseChangedFields(owners, id, changes);
   const self = finalManagers.get(id);
   if (self !== undefined) {
     const fields = difference(self.fields, systemFields);
@@ -214,15 +195,10 @@ function trackUpdate(
   const before = live ?? { apiVersion, metadata: {}, ...request.blank };
   const changesIn = changesByVersion(request, withoutManagedFields(before), withoutManagedFields(updated));
   const changes = changesIn(apiVersion) ?? noChanges;
-  const result = new Map(withoutEmptyManagers(releaseChangedFields(managers, undefined, changesIn)));
-  const acquired = difference(union(changes.modified, changes.added), systemFields);
+  const result = releaseChangedFields(managers, undefined, changesIn);
+  const acquired = difference(changes.written, systemFields);
   if (isEmpty(acquired)) return result;
-  const identity = identityOf({
-    manager,
-    operation: "Update",
-    apiVersion,
-    ...(subresource === undefined || subresource === "" ? {} : { subresource }),
-  });
+  const identity = identityOf({ manager, operation: "Update", apiVersion, subresource: subresource ?? "" });
   const id = idOf(identity);
   const known = result.get(id);
   result.set(id, {
@@ -234,7 +210,14 @@ function trackUpdate(
   return result;
 }
 
-const noChanges: Comparison = { added: {}, modified: {}, removed: {} };
+interface Comparison {
+  /** The fields that were added or modified. */
+  written: FieldSet;
+  /** The fields that were removed or modified. */
+  lost: FieldSet;
+}
+
+const noChanges: Comparison = { written: {}, lost: {} };
 
 /** Returns the changed fields in an API version, or undefined if that version is not served. */
 type Changes = (apiVersion: string) => Comparison | undefined;
@@ -250,25 +233,27 @@ function changesByVersion(request: FieldsRequest, before: KubeObject, after: Kub
     const converted = (object: KubeObject) =>
       isRequestVersion ? object : versions.convert(object, apiVersion);
     const schema = resolveSchema(version.schema, lookup);
-    return withoutIgnored(compareObjects(converted(before), converted(after), schema, lookup), ignored);
+    const { left, right } = differingFields(converted(before), converted(after), schema, lookup);
+    return { lost: recursiveDifference(left, ignored), written: recursiveDifference(right, ignored) };
   };
-  return (apiVersion) => {
-    if (!known.has(apiVersion)) known.set(apiVersion, compareIn(apiVersion));
-    return known.get(apiVersion);
-  };
+  return (apiVersion) => known.getOrInsertComputed(apiVersion, compareIn);
 }
 
 /**
  * Removes changed and deleted fields from every manager except `self`, and drops managers whose version is no longer
- * served.
+ * served or that have no fields left.
  */
-function releaseChangedFields(managers: Managers, self: string | undefined, changesIn: Changes): Managers {
+function releaseChangedFields(
+  managers: Managers,
+  self: string | undefined,
+  changesIn: Changes,
+): Map<string, Manager> {
   const result = new Map<string, Manager>();
   for (const [id, each] of managers) {
     const changes = id === self ? noChanges : changesIn(each.apiVersion);
     if (changes === undefined) continue;
-    const fields = difference(each.fields, union(union(changes.modified, changes.added), changes.removed));
-    result.set(id, equalSets(fields, each.fields) ? each : { ...each, fields });
+    const fields = difference(difference(each.fields, changes.lost), changes.written);
+    if (!isEmpty(fields)) result.set(id, { ...each, fields });
   }
   return result;
 }
@@ -278,82 +263,10 @@ function conflictsOf(managers: Managers, self: string, changesIn: Changes): Owne
   for (const [id, manager] of managers) {
     const changes = id === self ? undefined : changesIn(manager.apiVersion);
     if (changes === undefined) continue;
-    const fields = intersection(manager.fields, union(changes.modified, changes.added));
+    const fields = intersection(manager.fields, changes.written);
     if (!isEmpty(fields)) result.push({ id, manager, fields });
   }
   return result;
-}
-
-/**
- * Removes the fields that were in the applier's last configuration but are not in this one, unless another manager owns
- * them.
- */
-function prune(
-  merged: KubeObject,
-  last: Manager | undefined,
-  managers: Managers,
-  { apiVersion, schema, versions, lookup = findSchema }: FieldsRequest,
-): KubeObject {
-  if (last === undefined || isEmpty(last.fields)) return merged;
-  const schemaOf = (version: string) =>
-    version === apiVersion || versions === undefined ? { schema } : versions.find(version);
-  const toVersion = (object: KubeObject, version: string) =>
-    versions === undefined || object.apiVersion === version ? object : versions.convert(object, version);
-  const lastSchema = schemaOf(last.apiVersion);
-  if (lastSchema === undefined) return merged;
-
-  const mergedInLastVersion = toVersion(merged, last.apiVersion);
-  const lastType = new TypedObject(lastSchema.schema, lookup);
-  const lastFields = lastType.named(last.fields);
-  let pruned = lastType.without(mergedInLastVersion, lastFields);
-  const ownedByVersion = new Map<string, FieldSet>([[last.apiVersion, {}]]);
-  for (const each of managers.values())
-    ownedByVersion.set(each.apiVersion, union(ownedByVersion.get(each.apiVersion) ?? {}, each.fields));
-  for (const [version, owned] of ownedByVersion) {
-    const found = schemaOf(version);
-    if (found === undefined) continue;
-    const typed = new TypedObject(found.schema, lookup);
-    const all = toVersion(mergedInLastVersion, version);
-    const kept = union(typed.fields(toVersion(pruned, version)), typed.named(owned));
-    pruned = typed.without(all, difference(typed.fields(all), kept));
-  }
-  const prunedFields = difference(
-    lastType.fields(mergedInLastVersion),
-    lastType.fields(toVersion(pruned, last.apiVersion)),
-  );
-  return toVersion(lastType.without(mergedInLastVersion, intersection(prunedFields, lastFields)), apiVersion);
-}
-
-/** Field set operations for one schema. Its sets include every struct field that has a descendant in the set. */
-class TypedObject {
-  readonly #schema: Schema | undefined;
-  readonly #lookup: SchemaLookup;
-
-  constructor(schema: Schema | undefined, lookup: SchemaLookup) {
-    this.#schema = resolveSchema(schema, lookup);
-    this.#lookup = lookup;
-  }
-
-  named(set: FieldSet): FieldSet {
-    return withNamedFields(set, this.#schema, this.#lookup);
-  }
-
-  fields(object: KubeObject): FieldSet {
-    return this.named(fieldsOf(object, this.#schema, this.#lookup));
-  }
-
-  without(object: KubeObject, set: FieldSet): KubeObject {
-    return (removeFields(object, set, this.#schema, this.#lookup) ?? {}) as KubeObject;
-  }
-}
-
-function withoutIgnored({ added, modified, removed }: Comparison, ignored: FieldSet): Comparison {
-  if (isEmpty(ignored)) return { added, modified, removed };
-  return {
-    added: recursiveDifference(added, ignored),
-    modified: recursiveDifference(modified, ignored),
-    removed: recursiveDifference(removed, ignored),
-  };
 }
 
 /**
@@ -378,30 +291,27 @@ function initialManagers(
   return sent === undefined || sent.size === 0 ? current() : sent;
 }
 
-function setOf(paths: readonly string[] | undefined): FieldSet {
-  const set = new FieldSetBuilder();
-  for (const path of paths ?? []) set.add(path.split(".").map((name) => `f:${name}`));
-  return set.build();
+function setOf(paths: readonly string[] = []): FieldSet {
+  return paths
+    .map((path) => path.split(".").reduceRight((child, name) => ({ [`f:${name}`]: child }), emptySet))
+    .reduce(union, emptySet);
 }
 
 /** Fields that only the server sets. No manager owns them. */
-const systemFields: FieldSet = (() => {
-  const set = new FieldSetBuilder();
-  for (const name of ["apiVersion", "kind", "metadata"]) set.add([`f:${name}`]);
-  for (const name of [
-    "name",
-    "namespace",
-    "creationTimestamp",
-    "selfLink",
-    "uid",
-    "clusterName",
-    "generation",
-    "managedFields",
-    "resourceVersion",
-  ])
-    set.add(["f:metadata", `f:${name}`]);
-  return set.build();
-})();
+const systemFields: FieldSet = setOf([
+  "apiVersion",
+  "kind",
+  "metadata",
+  "metadata.name",
+  "metadata.namespace",
+  "metadata.creationTimestamp",
+  "metadata.selfLink",
+  "metadata.uid",
+  "metadata.clusterName",
+  "metadata.generation",
+  "metadata.managedFields",
+  "metadata.resourceVersion",
+]);
 
 /** Removes the nulls that pruning leaves in place of emptied fields. */
 function withoutNulls<T extends object>(object: T): T {

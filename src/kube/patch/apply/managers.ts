@@ -1,11 +1,11 @@
 /**
  * Represents metadata.managedFields as a map from a manager's identity (name, operation, version, subresource) to its
- * fields and timestamp. Ordering, identity and the limit on Update managers follow k8s.io/apimachinery,
- * pkg/util/managedfields.
+ * fields and timestamp. Ordering, identity and the limit on Update managers match upstream's.
  */
-import type { ManagedFieldsEntry } from "#kube/kinds/object.ts";
+import type { KubeObject, ManagedFieldsEntry } from "#kube/kinds/object.ts";
+import type { Schema } from "#kube/kinds/schema.ts";
 import { isObject } from "#lib/base/json.ts";
-import { isEmpty, sortedSet, union } from "./field-set.ts";
+import { sortedSet, union } from "./field-set.ts";
 import type { FieldSet } from "./field-set.ts";
 import { parseFieldSet } from "./parse-field-set.ts";
 
@@ -20,6 +20,13 @@ export interface Manager {
 
 /** Keyed by `idOf`. Immutable by convention: functions return modified copies. */
 export type Managers = ReadonlyMap<string, Manager>;
+
+/** The versions in which the kind is served. */
+export interface Versions {
+  /** Returns undefined if the version is not served. */
+  find(apiVersion: string): { schema: Schema | undefined } | undefined;
+  convert(object: KubeObject, apiVersion: string): KubeObject;
+}
 
 /** The maximum number of Update managers. Beyond it, the oldest are merged into one entry. */
 export const updateManagersMax = 10;
@@ -104,44 +111,25 @@ export function identityOf(entry: ManagedFieldsEntry): ManagedFieldsEntry {
 
 /** Merges the oldest updaters of each version into one entry until no more than `updateManagersMax` are left. */
 export function capUpdateManagers(managers: Managers): Managers {
-  const updaters = [...managers].filter(([, each]) => each.entry.operation === "Update");
+  const updaters = [...managers.values()].filter((each) => each.entry.operation === "Update");
   if (updaters.length <= updateManagersMax) return managers;
-  updaters.sort(([leftId, left], [rightId, right]) => {
-    const byTime = (left.time ?? "").localeCompare(right.time ?? "");
-    return byTime === 0 ? (leftId < rightId ? -1 : 1) : byTime;
-  });
+  const byAge = updaters.sort(
+    (a, b) => compareText(a.time, b.time) || compareText(idOf(a.entry), idOf(b.entry)),
+  );
+  const oldest = new Map(byAge.toReversed().map((each) => [each.apiVersion, each]));
+  // Merging saves an entry only from the second updater of a version onwards.
+  const surplus = byAge
+    .filter((each) => each !== oldest.get(each.apiVersion))
+    .slice(0, updaters.length - updateManagersMax);
   const result = new Map(managers);
-  const firstOfVersion = new Map<string, string>();
-  let count = updaters.length;
-  for (const [id, manager] of updaters) {
-    if (count <= updateManagersMax) break;
-    const { apiVersion } = manager;
-    const first = firstOfVersion.get(apiVersion);
-    if (first === undefined) {
-      firstOfVersion.set(apiVersion, id);
-      continue;
-    }
-    const identity = identityOf({ manager: oldUpdatesManager, operation: "Update", apiVersion });
-    const bucketId = idOf(identity);
-    const bucket = result.get(bucketId) ?? result.get(first);
-    if (!result.has(bucketId)) result.delete(first);
-    result.delete(id);
-    result.set(bucketId, {
-      entry: identity,
-      apiVersion,
-      fields: bucket === undefined ? manager.fields : union(manager.fields, bucket.fields),
-      time: manager.time,
-    });
-    count--;
+  for (const [apiVersion, group] of Map.groupBy(surplus, (each) => each.apiVersion)) {
+    const entry = identityOf({ manager: oldUpdatesManager, operation: "Update", apiVersion });
+    const merged = [managers.get(idOf(entry)) ?? oldest.get(apiVersion)!, ...group];
+    for (const each of merged) result.delete(idOf(each.entry));
+    const fields = merged.map((each) => each.fields).reduce(union);
+    result.set(idOf(entry), { entry, apiVersion, fields, time: group.at(-1)!.time });
   }
   return result;
-}
-
-/** Removes managers that no longer own any fields. */
-export function withoutEmptyManagers(managers: Managers): Managers {
-  for (const manager of managers.values())
-    if (isEmpty(manager.fields)) return new Map([...managers].filter(([, each]) => !isEmpty(each.fields)));
-  return managers;
 }
 
 function compareEntries(left: ManagedFieldsEntry, right: ManagedFieldsEntry): number {

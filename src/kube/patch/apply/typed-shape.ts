@@ -1,7 +1,7 @@
 /** Determines how a schema's values merge: as a scalar, map or list, granular or atomic, and by which list keys. */
 import type { Schema } from "#kube/kinds/schema.ts";
 import { isObject, getOwn } from "#lib/base/json.ts";
-import { elementSchema, isFreeForm } from "./schema-tree.ts";
+import { elementSchema, isFreeForm, memberSchema } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
 
 export type Shape = "scalar" | "granular-map" | "atomic" | "set" | "keyed-list";
@@ -40,7 +40,18 @@ export function isNamedField(schema: Schema | undefined, key: string): boolean {
 }
 
 /** The schema for preserved unknown fields: maps are merged, and lists are replaced. */
-export const deducedSchema: Schema = { "x-kubernetes-preserve-unknown-fields": true };
+const deducedSchema: Schema = { "x-kubernetes-preserve-unknown-fields": true };
+
+export function memberOrDeduced(
+  schema: Schema | undefined,
+  key: string,
+  lookup: SchemaLookup,
+): Schema | undefined {
+  return (
+    memberSchema(schema, key, lookup) ??
+    (schema !== undefined && isFreeForm(schema) ? deducedSchema : undefined)
+  );
+}
 
 export class PathElementError extends Error {}
 

@@ -4,11 +4,10 @@ import type { Schema } from "#kube/kinds/schema.ts";
 import { goSyntax, goText, goTypeName } from "#kube/kinds/go/json-value.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
-import { memberOrDeduced } from "./compare.ts";
 import { printPath } from "./field-set.ts";
 import { elementSchema, isOpen } from "./schema-tree.ts";
 import type { SchemaLookup } from "./schema-tree.ts";
-import { listElement, PathElementError, shapeOf } from "./typed-shape.ts";
+import { listElement, memberOrDeduced, PathElementError, shapeOf } from "./typed-shape.ts";
 
 /**
  * Throws upstream's 500 error if the object does not match the schema. The message begins with `errorPrefix`, in which
