@@ -3,7 +3,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Controller, Plan, View } from "#control-plane/controllers/controller.ts";
 import type { PersistentVolumeClaim, Resource } from "#control-plane/controllers/kubernetes.ts";
 import type { Volume } from "./node/volume-records.ts";
-import type { CallHandlers, Handle, LocalCallHandlers, RequestOf, VolumeInfo } from "./plan/calls.ts";
+import type { CallName, Handle, ReplicationCallName, RequestOf, ResultOf, VolumeInfo } from "./plan/calls.ts";
 import type { Outcome } from "./plan/nodes.ts";
 
 /** Further controllers, and steps in those of local volumes. A step that returns false has requeued the key. */
@@ -19,6 +19,9 @@ export interface LeaderHooks {
   ensureUnreplicated(id: string): Plan<boolean>;
   growCopies(view: View, request: RequestOf<"grow">): Plan<Outcome<VolumeInfo>>;
 }
+
+export type CallHandlers = { [C in CallName]: (request: RequestOf<C>) => Promise<ResultOf<C> | void> };
+export type LocalCallHandlers = Omit<CallHandlers, ReplicationCallName>;
 
 export interface NodeHooks {
   /** Adds replication's own calls, and takes over the local ones where they concern a copy. */

@@ -9,10 +9,10 @@ import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { storageCalls } from "../plan/calls.ts";
-import type { CallHandlers, CallName, CallResponse, LocalCallHandlers, Placement } from "../plan/calls.ts";
+import type { CallName, CallResponse, Placement } from "../plan/calls.ts";
 import { parsePlacement } from "../plan/placement.ts";
 import type { VolumeStore } from "./store.ts";
-import type { NodeHooks } from "../replication-hooks.ts";
+import type { CallHandlers, LocalCallHandlers, NodeHooks } from "../replication-hooks.ts";
 
 /** How long a call waits before it responds with "working". This is well within the caller's deadline. */
 const responseTimeoutMs = 4000;

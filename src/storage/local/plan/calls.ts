@@ -153,8 +153,7 @@ export type CallName = keyof typeof storageCalls;
 export type RequestOf<C extends CallName> = v.InferOutput<(typeof storageCalls)[C]["request"]>;
 export type ResultOf<C extends CallName> = v.InferOutput<(typeof storageCalls)[C]["result"]>;
 export type NewVolume = RequestOf<"create">;
-export type CallHandlers = { [C in CallName]: (request: RequestOf<C>) => Promise<ResultOf<C> | void> };
-export type LocalCallHandlers = Omit<CallHandlers, keyof typeof replicationCalls>;
+export type ReplicationCallName = keyof typeof replicationCalls;
 
 function defineCall<F extends v.ObjectEntries, R extends v.GenericSchema>(fields: F, result: R) {
   return { request: v.object(fields), result };
