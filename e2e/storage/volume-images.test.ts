@@ -239,3 +239,54 @@ for (const [hostType, enforcement] of [
     await store.trash.sweep();
     assert.equal(await ids(), "a,new");
   });
+
+for (const parameters of [{ overcommit: 10 }, { enforcement: "none" }] as const)
+  test(`with ${JSON.stringify(parameters)}, a copy starts only if its data fits`, { skip }, async (t) => {
+    const { store, create } = await setUp(t, "ext4", "64M");
+    await create("one", "overcommit" in parameters ? 40 : 1, parameters);
+    await overwrite(await store.open("one", false, []), 36);
+    const { sizeBytes } = await store.get("one");
+    await assert.rejects(store.snapshot({ id: "snap", owner: "snap", source: "one" }), /has only/);
+    await assert.rejects(create("clone", sizeBytes / mebibyte, parameters, { source: "one" }), /has only/);
+  });
+
+test("a reflink copy needs no free space for its data", { skip }, async (t) => {
+  const { store, create, disk } = await setUp(t, "xfs", "300M");
+  await create("one", 20, { overcommit: 10 });
+  await overwrite(await store.open("one", false, []), 16);
+  await must("fallocate", ["-l", String(freeBytes(disk) - 8 * mebibyte), join(disk, "filler")]);
+  await store.snapshot({ id: "snap", owner: "snap", source: "one" });
+  await create("clone", 20, { overcommit: 10 }, { source: "one" });
+});
+
+test("concurrent snapshots do not count on the same free space", { skip }, async (t) => {
+  const { store, create, disk } = await setUp(t, "ext4", "128M");
+  const ids = ["a", "b"];
+  for (const id of ids) {
+    await create(id, 16);
+    await overwrite(await store.open(id, false, []), 16);
+  }
+  await must("fallocate", ["-l", String(freeBytes(disk) - 24 * mebibyte), join(disk, "filler")]);
+  const snapshots = ids.map((id) => store.snapshot({ id: `snap-${id}`, owner: id, source: id }));
+  const outcomes = await Promise.all(snapshots.map((each) => each.then(() => "done", String)));
+  assert.match(outcomes.sort().join(), /has only .*,done$/);
+});
+
+for (const keepForMs of [0, 3_600_000])
+  test(
+    `a power cut does not undo a volume's ${keepForMs ? "move to the trash" : "removal"}`,
+    { skip },
+    async (t) => {
+      const { store, start, create, disk, imageOf } = await setUp(t, "ext4", "64M");
+      await create("one", 8);
+      await store.open("one", false, []);
+      await must("sync", ["-f", disk]);
+      await store.close("one");
+      await store.remove("one", keepForMs);
+      await shutDownImage(`${disk}.img`, disk);
+      await must("umount", [disk]);
+      await must("mount", ["-o", "loop", `${disk}.img`, disk]);
+      await (await start()).trash.purge("one");
+      assert.ok(!fs.existsSync(imageOf("one")));
+    },
+  );

@@ -11,7 +11,7 @@ import { nodeReservedBytes, remainingCapacity } from "../plan/placement.ts";
 import type { DirectorySpace } from "../plan/placement.ts";
 import type { VolumeBackend } from "./backend.ts";
 import type { Quotas } from "./directories.ts";
-import { imageOf, needsReservation } from "./image-files.ts";
+import { holeBytes, needsReservation } from "./image-files.ts";
 import { checkLoopDevices } from "./images.ts";
 import { hasLogicalVolume, volumeGroupFreeBytes } from "./logical-volumes.ts";
 import type { VolumeRecords, UnreadableVolume, Volume } from "./volume-records.ts";
@@ -22,8 +22,15 @@ import type { VolumeRecord } from "./volume-record.ts";
 export interface StorageContext {
   records: VolumeRecords;
   tools: Tools;
+  /** The space that each running snapshot or overcommitted clone will have taken when it is complete, by its id. */
+  copyBytes: Map<string, number>;
   loadQuotas(): Promise<Quotas>;
   backendOf(volume: Volume): VolumeBackend;
+}
+
+export interface CapacityQuery extends Omit<Placement, "fsType"> {
+  /** Set for data that is written immediately. Only free space counts then, however much the class overcommits. */
+  mustBeFree?: boolean;
 }
 
 export type VolumeFormat = Pick<
@@ -41,7 +48,7 @@ const maxAttempts = 5;
  */
 export async function availableCapacity(
   context: StorageContext,
-  { directory = context.records.path, volumeGroup, overcommit }: Omit<Placement, "fsType">,
+  { directory = context.records.path, volumeGroup, overcommit, mustBeFree }: CapacityQuery,
   purgeable: ReadonlyMap<string, number> = new Map(),
 ): Promise<number> {
   const purgeableBytes = purgeable.values().reduce((sum, bytes) => sum + bytes, 0);
@@ -52,12 +59,12 @@ export async function availableCapacity(
   let before = await commitmentsOn(context, found.dev, purgeable);
   for (let attempt = 1; ; attempt++) {
     const space = await spaceOf(context, directory);
-    space.availableBytes += purgeableBytes;
+    space.availableBytes += purgeableBytes - before.copyBytes;
     const after = await commitmentsOn(context, found.dev, purgeable);
     // Repeat until the result is stable: an image that is preallocated between two reads would count as both committed
     // and used.
     if (after.committedBytes === before.committedBytes || attempt === maxAttempts)
-      return remainingCapacity({ ...space, ...before }, overcommit);
+      return remainingCapacity({ ...space, ...before }, overcommit, mustBeFree);
     before = after;
   }
 }
@@ -71,7 +78,7 @@ export async function reservableBytes(context: StorageContext, directory: string
   return Math.max(space.availableBytes - 1.5 * nodeReservedBytes(space), 0);
 }
 
-type Commitments = Pick<DirectorySpace, "committedBytes" | "usedBytes">;
+type Commitments = Pick<DirectorySpace, "committedBytes" | "usedBytes"> & { copyBytes: number };
 
 async function spaceOf(
   { records }: StorageContext,
@@ -95,35 +102,31 @@ async function commitmentsOn(
   const isOnDevice = async ({ directory }: { directory: string }): Promise<boolean> =>
     (await stat(directory).catch(ignoreErrorCodes("ENOENT", "EIO")))?.dev === device;
   const { volumes, unreadable } = await context.records.scan();
-  let [committedBytes, usedBytes] = [0, 0];
+  let [committedBytes, usedBytes, copyBytes] = [0, 0, 0];
   for (const volume of unreadable)
     if (await isOnDevice(volume)) committedBytes += await unallocatedBytesOf(volume);
   for (const volume of volumes) {
-    if (purgeable.has(volume.id)) continue;
-    // A snapshot never grows, so it commits no further space.
-    if (volume.isSnapshot || volume.enforcement === "lvm" || !(await isOnDevice(volume))) continue;
+    if (purgeable.has(volume.id) || volume.enforcement === "lvm" || !(await isOnDevice(volume))) continue;
     const { sizeBytes, diskBytes = sizeBytes } = volume;
     // Usage is unknown after quotas were turned off. Zero is safe, because it understates the capacity.
-    const takenBytes = Math.min(
-      await context
-        .backendOf(volume)
-        .usedBytes(volume)
-        .catch(() => 0),
-      diskBytes,
-    );
+    const measuring = context.backendOf(volume).usedBytes(volume);
+    const takenBytes = Math.min(await measuring.catch(() => 0), diskBytes);
+    copyBytes += Math.max((context.copyBytes.get(volume.id) ?? 0) - takenBytes, 0);
+    // A complete snapshot never grows, so it commits no further space.
+    if (volume.isSnapshot) continue;
     committedBytes += diskBytes;
     if (needsReservation(volume)) committedBytes -= takenBytes;
     else usedBytes += takenBytes;
   }
-  return { committedBytes, usedBytes };
+  return { committedBytes, usedBytes, copyBytes };
 }
 
 /**
  * Estimates the outstanding space of a volume whose `volume.json` is unreadable. Only an image file reveals its size.
  */
 async function unallocatedBytesOf(volume: UnreadableVolume): Promise<number> {
-  const image = await stat(imageOf(volume)).catch(ignoreErrorCodes("ENOENT"));
-  if (image !== undefined) return Math.max(image.size - image.blocks * 512, 0);
+  const bytes = await holeBytes(volume).catch(ignoreErrorCodes("ENOENT"));
+  if (bytes !== undefined) return bytes;
   throw new Error(
     `failed to compute the free capacity: ${volume.error.message}. Repair the record, or move ${volume.directory} away`,
     { cause: volume.error },

@@ -9,7 +9,7 @@ export interface VolumeBackend {
   location(volume: Volume): string;
   /** Returns the space that the volume uses on the host's file system, or 0 if that cannot be determined cheaply. */
   usedBytes(volume: Volume): Promise<number>;
-  /** Returns the space that a snapshot of the volume would take. */
+  /** Returns the space that is needed to copy the volume. */
   snapshotBytes(volume: Volume): Promise<number>;
   /** Returns the current size of the image or logical volume. */
   diskBytes?(volume: Volume): Promise<number>;

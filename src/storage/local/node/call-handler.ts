@@ -18,17 +18,24 @@ import type { CallHandlers, LocalCallHandlers, NodeHooks } from "../replication-
 const responseTimeoutMs = 4000;
 /** How long a failure is kept for the caller's next attempt. */
 const failureTtlMs = 60_000;
+/**
+ * A copy freezes its source, and each "working" resets the caller's backoff. A failed copy is therefore repeated only
+ * after a multiple of the time that it took.
+ */
+const copyBackoff = { factor: 9, maxMs: 3_600_000 };
 const maxJobs = 64;
 
 interface Job {
   response: Promise<CallResponse<unknown> | StatusError>;
   expiresMs: number;
+  /** Until then, the job is kept even after its failure was reported. */
+  retryAtMs: number;
 }
 
 export class StorageCallHandler {
   readonly #handlers: Partial<CallHandlers>;
   readonly #clock: Clock;
-  /** Running operations, and failures that have been neither reported nor expired. */
+  /** Running operations, and failures that have not expired. */
   readonly #jobs = new Map<string, Job>();
 
   constructor(store: VolumeStore, clock: Clock, replication?: NodeHooks) {
@@ -43,18 +50,20 @@ export class StorageCallHandler {
     const key = JSON.stringify([call, request]);
     for (const [each, { expiresMs }] of this.#jobs)
       if (expiresMs <= this.#clock.monotonicMs()) this.#jobs.delete(each);
-    if (!this.#jobs.has(key) && this.#jobs.size >= maxJobs) return { state: "working" };
+    const running = [...this.#jobs.values()].filter(({ expiresMs }) => expiresMs === Infinity);
+    if (!this.#jobs.has(key) && running.length >= maxJobs) return { state: "working" };
     const job = this.#jobs.getOrInsertComputed(key, () => this.#startJob(call, request));
     const timeout = Promise.withResolvers<undefined>();
     const timer = this.#clock.setTimer(responseTimeoutMs, () => timeout.resolve(undefined));
     const response = await Promise.race([job.response, timeout.promise]);
     timer.cancel();
-    if (response !== undefined) job.expiresMs = 0;
+    if (response !== undefined) job.expiresMs = job.retryAtMs;
     if (response instanceof StatusError) throw response;
     return response ?? { state: "working" };
   }
 
   #startJob(call: string, request: JsonObject): Job {
+    const startMs = this.#clock.monotonicMs();
     const response = this.#dispatch(call, request).then(
       (result = null): CallResponse<unknown> => {
         // Do not cache a success: the volume may be removed before the next call.
@@ -62,12 +71,15 @@ export class StorageCallHandler {
         return { state: "done", result };
       },
       (error: unknown): CallResponse<unknown> | StatusError => {
-        job.expiresMs = this.#clock.monotonicMs() + failureTtlMs;
+        const nowMs = this.#clock.monotonicMs();
+        if ("source" in request && nowMs - startMs >= responseTimeoutMs)
+          job.retryAtMs = nowMs + Math.min((nowMs - startMs) * copyBackoff.factor, copyBackoff.maxMs);
+        job.expiresMs = Math.max(nowMs + failureTtlMs, job.retryAtMs);
         if (error instanceof StatusError) return error;
         return { state: "failed", message: errorMessage(error) };
       },
     );
-    const job = { response, expiresMs: Infinity };
+    const job = { response, expiresMs: Infinity, retryAtMs: 0 };
     return job;
   }
 

@@ -27,9 +27,7 @@ export async function conversionBytes(context: StorageContext, volume: Volume): 
     );
   }
   if (enforcement === "none") {
-    // du exits with 1 if a pod deletes a file meanwhile. The check is repeated once the volume is closed.
-    const argv = ["du", "--summarize", "--one-file-system", "--block-size=1", backend.location(volume)];
-    const usedBytes = parseInt(await context.tools.run(argv, { isLong: true, okExitCodes: [1] }));
+    const usedBytes = await backend.snapshotBytes(volume);
     if (usedBytes > sizeBytes)
       throw new Error(
         `the volume holds ${format(usedBytes)}, but its size is ${format(sizeBytes)}; expand the PVC first`,

@@ -25,6 +25,8 @@ export interface Quotas {
 const copyTree = `set -o pipefail
 tar --create --directory="$1" --one-file-system --sparse --xattrs --acls --numeric-owner --format=pax . |
   tar --extract --directory="$2" --same-permissions --same-owner --xattrs --xattrs-include='*' --acls --numeric-owner`;
+/** du exits with 1 if a pod deletes a file meanwhile, so the script fails only if du prints no total. */
+const measureTree = `du --summarize --one-file-system --block-size=1 "$1" | grep .`;
 
 export function createDirectoryBackend(tools: Tools, loadQuotas: () => Promise<Quotas>): VolumeBackend {
   async function limit({ directory, projectId }: Volume, sizeBytes: number): Promise<void> {
@@ -38,7 +40,11 @@ export function createDirectoryBackend(tools: Tools, loadQuotas: () => Promise<Q
   return {
     location: dataPathOf,
     usedBytes,
-    snapshotBytes: usedBytes,
+
+    async snapshotBytes(volume) {
+      if (volume.projectId !== undefined) return usedBytes(volume);
+      return parseInt(await tools.run(["sh", "-c", measureTree, "du", dataPathOf(volume)], { isLong: true }));
+    },
 
     async create(volume, source) {
       const data = dataPathOf(volume);

@@ -33,7 +33,7 @@ export function needsReservation({ enforcement, overcommit, isSnapshot }: Volume
   return enforcement === "image" && overcommit === 1 && !isSnapshot;
 }
 
-export async function holeBytes(volume: Volume): Promise<number> {
+export async function holeBytes(volume: Pick<Volume, "directory">): Promise<number> {
   const { size, blocks } = await stat(imageOf(volume));
   return Math.max(size - blocks * 512, 0);
 }
@@ -58,6 +58,13 @@ export async function preallocate(tools: Tools, volume: Volume, lengthBytes?: nu
 /** Returns undefined if the host's file system does not support reflinks. */
 export async function reflinkFileSystemOf(volume: Volume): Promise<"xfs" | "btrfs" | undefined> {
   return reflinkFileSystems[(await statfs(volume.directory)).type];
+}
+
+/** Returns whether a sparse copy in `directory` shares the source's blocks, and so writes no data. */
+export async function copiesByReflink(source: Volume, directory: string): Promise<boolean> {
+  if (source.enforcement !== "image" || needsReservation(source)) return false;
+  const isSameDisk = (await stat(directory)).dev === (await stat(source.directory)).dev;
+  return isSameDisk && (await reflinkFileSystemOf(source)) !== undefined;
 }
 
 export async function loopDeviceOf(tools: Tools, volume: Volume): Promise<string | undefined> {

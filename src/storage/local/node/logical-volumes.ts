@@ -6,6 +6,8 @@ import type { Tools } from "./tools.ts";
 
 /** The exit code of vgs for an unknown volume group. */
 const notFoundExitCode = 5;
+/** The space for the writes to a volume while it is copied, relative to its size. */
+const tempSnapshotPercent = 20;
 const reportFlags = ["--noheadings", "--nosuffix", "--units", "b", "--options"];
 
 export function createLvmMedium(tools: Tools): DiskMedium {
@@ -33,7 +35,7 @@ export function createLvmMedium(tools: Tools): DiskMedium {
   return {
     mountOptions: () => Promise.resolve([]),
     diskBytes,
-    snapshotBytes: diskBytes,
+    snapshotBytes: async (volume) => ((await diskBytes(volume)) * (100 + tempSnapshotPercent)) / 100,
     reserve: () => Promise.resolve(),
     location: deviceOf,
     path: deviceOf,
@@ -50,17 +52,8 @@ export function createLvmMedium(tools: Tools): DiskMedium {
     async copy(source, volume) {
       const tempSnapshot = tempSnapshotNameOf(volume);
       await activate(source);
-      await lvm(
-        volume,
-        "lvcreate",
-        "--yes",
-        "--snapshot",
-        "--extents",
-        "20%ORIGIN",
-        "--name",
-        tempSnapshot,
-        nameOf(source),
-      );
+      const size = ["--extents", `${tempSnapshotPercent}%ORIGIN`];
+      await lvm(volume, "lvcreate", "--yes", "--snapshot", ...size, "--name", tempSnapshot, nameOf(source));
       try {
         const from = `if=/dev/${source.volumeGroup}/${tempSnapshot}`;
         await runLong(

@@ -2,14 +2,16 @@
  * Lists, unmounts and deletes a node's local volumes when its Trivet data is removed from the host, as by `trivet
  * reset`.
  */
-import { basename, join } from "node:path";
+import { basename } from "node:path";
 import type { Logger } from "#lib/base/ports.ts";
 import { canonicalPath } from "#lib/host/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { isMountedDirectory } from "#lib/host/host-mounts.ts";
+import { nodePaths } from "#cluster/state/paths.ts";
 import { formatVolumeSize } from "../plan/placement.ts";
 import { thaw } from "./disks.ts";
 import { hostTools } from "./tools.ts";
+import { VolumeRecords } from "./volume-records.ts";
 import type { Volume } from "./volume-records.ts";
 import { VolumeStore } from "./store.ts";
 
@@ -30,10 +32,11 @@ export async function describeVolumeRemoval(
     if (store.trash.has(volume.id)) return `trashed ${description} ${effect}`;
     return `${description} ${isInDataDir(dataDir, volume) ? effect : `stays in ${volume.volumeGroup ? volume.location : volume.directory}`}`;
   });
-  const missingDiskLines = (await store.absent())
+  const records = new VolumeRecords(nodePaths(dataDir).storage);
+  const missingDiskLines = (await records.absent())
     .filter((path) => isListed(basename(path)))
     .map((path) => `${path} stays on its disk, which is not mounted`);
-  const unreadableLines = (await store.unreadable()).map(
+  const unreadableLines = (await records.scan()).unreadable.map(
     ({ directory, error }) => `${directory} holds a volume or snapshot of unknown owner: ${error.message}`,
   );
   return [...volumeLines, ...missingDiskLines, ...unreadableLines];
@@ -62,7 +65,7 @@ export async function deleteVolumes(dataDir: string): Promise<void> {
 }
 
 function isInDataDir(dataDir: string, { directory, volumeGroup }: Volume): boolean {
-  const storage = join(dataDir, "storage");
+  const { storage } = nodePaths(dataDir);
   return (
     volumeGroup === undefined &&
     directory.startsWith(`${canonicalPath(storage)}/`) &&
@@ -73,5 +76,5 @@ function isInDataDir(dataDir: string, { directory, volumeGroup }: Volume): boole
 /** Opens the volumes of a node that is not running. */
 export function storeOf(dataDir: string): VolumeStore {
   const logger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-  return new VolumeStore({ directory: join(dataDir, "storage"), clock: systemClock, logger });
+  return new VolumeStore({ directory: nodePaths(dataDir).storage, clock: systemClock, logger });
 }

@@ -316,3 +316,41 @@ test("the trash counts as free, and gives way oldest first to volumes, expansion
   await store.snapshot({ id: "snap", owner: "shop/snap", source: "new" });
   assert.equal(names(), "b,a,new,snap");
 });
+
+test("the trash also gives way to the temporary LVM snapshot of a copy", async (t) => {
+  const lvm = new FakeLvm();
+  const { store } = await setUp(t, { tools: lvm });
+  const inGroup = { isBlock: true, placement: { ...plain, volumeGroup: "disks" } };
+  await store.create(newVolume("one", 40, inGroup));
+  for (const copy of [
+    () => store.snapshot({ id: "copy", owner: "shop/copy", source: "one" }),
+    () => store.create(newVolume("copy", 40, { ...inGroup, source: "one" })),
+  ]) {
+    await store.create(newVolume("old", 20, inGroup));
+    await store.remove("old", 3_600_000);
+    await copy();
+    assert.deepEqual([...lvm.volumes.keys()], ["one", "copy"]);
+    await store.remove("copy");
+  }
+});
+
+test("a copy that fails late is not repeated immediately, because it freezes its source", async (t) => {
+  const lvm = new FakeLvm();
+  let [nowMs, attempts] = [0, 0];
+  function run(argv: readonly string[]): Promise<string> {
+    if (argv[0] === "dd") [nowMs, attempts] = [nowMs + 50_000, attempts + 1];
+    return lvm.run(argv);
+  }
+  const { store } = await setUp(t, { tools: { has: lvm.has, run } });
+  const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs, setTimer: () => ({ cancel() {} }) };
+  const handler = new StorageCallHandler(store, clock);
+  const snapshot = async () => (await handler.handle("snapshot", { id: "snap", source: "one" })).state;
+  await store.create(newVolume("one", 20, { isBlock: true, placement: { ...plain, volumeGroup: "disks" } }));
+  lvm.failing = ["dd"];
+  assert.equal(await snapshot(), "failed");
+  nowMs += 400_000;
+  assert.deepEqual([await snapshot(), attempts], ["failed", 1]);
+  lvm.failing = [];
+  nowMs += 100_000;
+  assert.equal(await snapshot(), "done");
+});

@@ -9,6 +9,7 @@ import { mkdir, readdir, rmdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
+import { flushPath } from "#lib/host/flush.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { VolumeCondition } from "#kube/contracts/conditions.ts";
 import type { Inventory, NewVolume, Placement, RequestOf, VolumeInfo } from "../plan/calls.ts";
@@ -21,13 +22,14 @@ import { estimatedDiskBytes, largestVolumeBytes } from "./disk-sizes.ts";
 import { createDiskBackend, hasMount, workMountPointOf } from "./disks.ts";
 import { fileSystemState } from "./file-system-health.ts";
 import type { FileSystemState } from "./file-system-health.ts";
+import { copiesByReflink } from "./image-files.ts";
 import { createImageMedium } from "./images.ts";
 import { createLvmMedium } from "./logical-volumes.ts";
 import { chooseVolumeFormat, requireUnused } from "./allocation.ts";
-import type { StorageContext } from "./allocation.ts";
+import type { CapacityQuery, StorageContext } from "./allocation.ts";
 import { Reservations } from "./reservations.ts";
 import { VolumeRecords } from "./volume-records.ts";
-import type { UnreadableVolume, Volume } from "./volume-records.ts";
+import type { Volume } from "./volume-records.ts";
 import { hostTools } from "./tools.ts";
 import type { Tools } from "./tools.ts";
 import { Trash } from "./trash.ts";
@@ -81,6 +83,7 @@ export class VolumeStore {
     this.#context = {
       records: this.#records,
       tools,
+      copyBytes: new Map(),
       loadQuotas,
       backendOf: ({ enforcement }) => backends[enforcement],
     };
@@ -173,6 +176,9 @@ export class VolumeStore {
         );
       const diskBytes = Math.max(estimatedDiskBytes(sizeBytes, format.fsType), source?.diskBytes ?? 0);
       await this.#requireCapacity(placement, diskBytes);
+      const copyBytes = source && (await this.#requireSpaceToCopy(source, placement));
+      // Without overcommit, the volume's size already covers its data.
+      if (copyBytes && placement.overcommit > 1) this.#context.copyBytes.set(id, copyBytes);
       await requireUnused(this.#context, placement, id);
       // A source from release 0.2.0 has no allowance for its file system, so even a copy of the same size has to grow.
       const isSourceShort = source?.fsType !== undefined && source.diskBytes === undefined;
@@ -199,10 +205,7 @@ export class VolumeStore {
     return this.#createVolume(id, sourceId, state, async (found) => {
       const source = await removeLeftover(this.#context, found!);
       const { id: _, directory, projectId: __, drbdMinor: ___, enforcement, ...record } = source;
-      await this.#requireCapacity(
-        placementOfVolume(source),
-        await this.#backend(source).snapshotBytes(source),
-      );
+      this.#context.copyBytes.set(id, await this.#requireSpaceToCopy(source, placementOfVolume(source)));
       const overrides = {
         owner,
         isSnapshot: true,
@@ -289,7 +292,7 @@ export class VolumeStore {
   remove(id: string, keepForMs = 0): Promise<void> {
     return this.#locks.runExclusive(id, async () => {
       const volume = await this.#records.read(id);
-      if (this.#records.hasDeferredClose(id)) await this.#close(id);
+      if (this.#records.isMarked(id, "closing")) await this.#close(id);
       if (volume !== undefined && (await isOpen(volume)))
         throw new Error(`volume ${id} is still in use by a pod`);
       if (keepForMs > 0) return this.trash.add(id, keepForMs);
@@ -315,7 +318,7 @@ export class VolumeStore {
       await this.#finishGrowing(volume).catch((error: unknown) =>
         this.#options.logger.warn("failed to expand local volume", { id, error: String(error) }),
       );
-      await this.#records.clearDeferredClose(id);
+      await this.#records.unmark(id, "closing");
       await mkdir(mountPointOf(volume), { recursive: true });
       const source = await this.#backend(volume).open(volume, mountPointOf(volume), mountOptions);
       await this.#reservations.protect(volume);
@@ -362,16 +365,6 @@ export class VolumeStore {
     return ready.map((volume) => ({ ...volume, ...this.#info(volume) }));
   }
 
-  /** Returns the volumes that `list` and `closeAll` skip because their records cannot be read. */
-  async unreadable(): Promise<UnreadableVolume[]> {
-    return (await this.#records.scan()).unreadable;
-  }
-
-  /** Returns the directories of the volumes that `list` skips because their disks are missing. */
-  absent(): Promise<string[]> {
-    return this.#records.absent();
-  }
-
   /**
    * Creates a volume or snapshot. `reserve` writes its record. The source is locked too, so that it is neither removed
    * nor expanded during the copy. Rejects with a StatusError if partial data may remain.
@@ -386,12 +379,15 @@ export class VolumeStore {
       try {
         const reserved = await this.#locks.runExclusive(capacityLock, () => reserve(source));
         await this.#backend(reserved).create(reserved, source);
-        if (source !== undefined && this.#records.hasFailed(source.id)) await this.#records.markFailed(id);
+        if (source !== undefined && this.#records.isMarked(source.id, "failed"))
+          await this.#records.mark(id, "failed");
         const volume = reserved.isSnapshot ? reserved : await this.#finishGrowing(reserved);
         return this.#info(await this.#records.write({ ...(await this.#withMeasuredSize(volume)), state }));
       } catch (error) {
         await this.#remove(id).catch(throwOutcomeUnknown(error));
         throw error;
+      } finally {
+        this.#context.copyBytes.delete(id);
       }
     };
     return this.#locks.runExclusive(id, async () => {
@@ -415,11 +411,19 @@ export class VolumeStore {
     });
   }
 
-  async #requireCapacity(placement: Omit<Placement, "fsType">, neededBytes: number): Promise<void> {
+  async #requireCapacity(placement: CapacityQuery, neededBytes: number): Promise<void> {
     this.#requireAvailable(placement, neededBytes, await this.trash.makeRoom(placement, neededBytes));
   }
 
-  #requireAvailable(placement: Omit<Placement, "fsType">, neededBytes: number, availableBytes: number): void {
+  /** Resolves with the bytes that the copy will write. A copy that fills the disk would corrupt its sparse images. */
+  async #requireSpaceToCopy(source: Volume, placement: CapacityQuery): Promise<number> {
+    const neededBytes = await this.#backend(source).snapshotBytes(source);
+    const mustBeFree = !(await copiesByReflink(source, placement.directory ?? this.#records.path));
+    await this.#requireCapacity({ ...placement, mustBeFree }, neededBytes);
+    return mustBeFree ? neededBytes : 0;
+  }
+
+  #requireAvailable(placement: CapacityQuery, neededBytes: number, availableBytes: number): void {
     const { volumeGroup, directory = this.#records.path } = placement;
     const location = volumeGroup === undefined ? `directory ${directory}` : `volume group ${volumeGroup}`;
     if (availableBytes < neededBytes)
@@ -450,8 +454,8 @@ export class VolumeStore {
   }
 
   async #checkFileSystem(volume: Volume): Promise<void> {
-    if (await this.#backend(volume).check?.(volume, this.#records.hasFailed(volume.id)))
-      await this.#records.clearFailure(volume.id);
+    if (await this.#backend(volume).check?.(volume, this.#records.isMarked(volume.id, "failed")))
+      await this.#records.unmark(volume.id, "failed");
   }
 
   /** Records a failure, so that a full check runs before the next mount. */
@@ -461,7 +465,7 @@ export class VolumeStore {
     // The error count of the host's own file system says nothing about one directory in it.
     if (volume.fsType === undefined) return state === "corrupt" ? "healthy" : state;
     if (state !== "healthy")
-      await this.#records.markFailed(volume.id).catch(ignoreErrorCodes("ENOSPC", "EROFS"));
+      await this.#records.mark(volume.id, "failed").catch(ignoreErrorCodes("ENOSPC", "EROFS"));
     return state;
   }
 
@@ -477,14 +481,16 @@ export class VolumeStore {
   }
 
   async #close(id: string): Promise<void> {
-    if (await this.#records.deferCloseIfDiskMissing(id)) return;
+    if (await this.#records.missingDirectory(id)) return this.#records.mark(id, "closing");
     const volume = await this.#records.read(id);
     if (volume === undefined) return;
     await this.#backend(volume).recover(volume);
     if (await hasMount(mountPointOf(volume))) await this.#observeFileSystem(volume);
     await this.#backend(volume).close(volume, mountPointOf(volume));
     await rmdir(mountPointOf(volume)).catch(ignoreErrorCodes("ENOENT"));
-    await this.#records.clearDeferredClose(id);
+    // If a power cut brought the mount point back, the volume would count as open, and could never be removed.
+    await flushPath(volume.directory);
+    await this.#records.unmark(id, "closing");
     await this.#reservations.releaseDevice(volume);
   }
 
@@ -551,7 +557,7 @@ function imagePlacementOf({ directory }: Volume): Placement {
   return { directory: dirname(directory), fsType: "ext4", overcommit: 1 };
 }
 
-function placementOfVolume({ directory, volumeGroup, overcommit }: Volume): Omit<Placement, "fsType"> {
+function placementOfVolume({ directory, volumeGroup, overcommit }: Volume): CapacityQuery {
   return volumeGroup === undefined
     ? { directory: dirname(directory), overcommit }
     : { volumeGroup, overcommit };

@@ -12,10 +12,9 @@ import { waitUntil } from "#lib/async/wait.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
-import type { Placement } from "../plan/calls.ts";
 import { mebibyte } from "../plan/placement.ts";
 import { availableCapacity } from "./allocation.ts";
-import type { StorageContext } from "./allocation.ts";
+import type { CapacityQuery, StorageContext } from "./allocation.ts";
 import { TrashMarks } from "./trash-marks.ts";
 import type { TrashMark } from "./trash-marks.ts";
 import type { Volume } from "./volume-records.ts";
@@ -36,7 +35,7 @@ interface Entry {
   retryAtMs?: number;
 }
 
-type Pool = Pick<Placement, "directory" | "volumeGroup">;
+type Pool = Pick<CapacityQuery, "directory" | "volumeGroup">;
 
 const sweepIntervalMs = 10_000;
 /** A restart postpones an expiry by at most this time, in addition to the downtime. */
@@ -120,7 +119,7 @@ export class Trash {
   }
 
   /** Returns the capacity that the placement would have with an empty trash. */
-  async capacity(placement: Omit<Placement, "fsType">): Promise<number> {
+  async capacity(placement: CapacityQuery): Promise<number> {
     const purgeable = (await this.#purgeableIn(placement)).map(
       ({ id, mark }) => [id, mark.usedBytes] as const,
     );
@@ -128,7 +127,7 @@ export class Trash {
   }
 
   /** Purges the oldest volumes until `neededBytes` fit, or none if they cannot fit. Resolves with the capacity. */
-  async makeRoom(placement: Omit<Placement, "fsType">, neededBytes: number): Promise<number> {
+  async makeRoom(placement: CapacityQuery, neededBytes: number): Promise<number> {
     for (;;) {
       const availableBytes = await availableCapacity(this.#context, placement);
       if (availableBytes >= neededBytes) return availableBytes;
@@ -246,9 +245,9 @@ export class Trash {
     const backend = this.#context.backendOf(volume);
     try {
       if (volume.enforcement === "lvm") return (await backend.diskBytes?.(volume)) ?? 0;
-      if (volume.enforcement !== "none") return await backend.usedBytes(volume);
-      const argv = ["du", "--summarize", "--one-file-system", "--block-size=1", backend.location(volume)];
-      return Number.parseInt(await this.#context.tools.run(argv, { isLong: true }), 10) || 0;
+      return await (volume.enforcement === "none"
+        ? backend.snapshotBytes(volume)
+        : backend.usedBytes(volume));
     } catch (error) {
       this.#options.logger.warn("failed to measure local volume", { id: volume.id, error: String(error) });
       return 0;

@@ -43,6 +43,12 @@ export interface UnreadableVolume {
 }
 
 const recordName = "volume.json";
+/**
+ * Empty files next to a volume's entry. "closing": close the volume once its missing disk is back. "failed": its file
+ * system needs a full check, which a failing file system may be unable to record in its superblock.
+ */
+const markers = ["closing", "failed"] as const;
+type Marker = (typeof markers)[number];
 
 export class VolumeRecords {
   readonly path: string;
@@ -73,7 +79,7 @@ export class VolumeRecords {
     const unreadable: UnreadableVolume[] = [];
     for (const id of await this.ids()) {
       const directory = join(this.path, id);
-      if ((await this.#missingDirectory(id)) !== undefined) continue;
+      if ((await this.missingDirectory(id)) !== undefined) continue;
       try {
         // The record is created before the data and removed after it, so neither step is mistaken for a lost record.
         const hadData = hasData(directory);
@@ -90,7 +96,7 @@ export class VolumeRecords {
 
   /** Returns the directories of the volumes whose disks are missing. */
   async absent(): Promise<string[]> {
-    const directories = await Promise.all((await this.ids()).map((id) => this.#missingDirectory(id)));
+    const directories = await Promise.all((await this.ids()).map((id) => this.missingDirectory(id)));
     return directories.filter((each) => each !== undefined);
   }
 
@@ -132,10 +138,11 @@ export class VolumeRecords {
     const remaining = await readdir(entry).catch(ignoreErrorCodes("ENOENT"));
     if (remaining?.length)
       throw new Error(`failed to remove ${entry}: it still contains ${remaining.join(", ")}`);
-    await this.clearDeferredClose(id);
-    await this.clearFailure(id);
+    for (const marker of markers) await this.unmark(id, marker);
     const found = await lstat(entry).catch(ignoreErrorCodes("ENOENT"));
     if (found?.isSymbolicLink()) {
+      // Without its symlink, data that a power cut brought back would never be found.
+      await flushPath(entry);
       await rename(entry, tempLinkOf(entry));
       await flushPath(this.path);
     } else if (found) await rmdir(entry);
@@ -145,55 +152,28 @@ export class VolumeRecords {
     await rm(tempLinkOf(entry));
   }
 
-  /** If the volume's disk is missing, writes a marker to close the volume once the disk is back, and returns true. */
-  async deferCloseIfDiskMissing(id: string): Promise<boolean> {
-    if ((await this.#missingDirectory(id)) === undefined) return false;
-    await writeFile(this.#closeMarker(id), "");
-    await flushPath(this.path);
-    return true;
-  }
-
-  hasDeferredClose(id: string): boolean {
-    return existsSync(this.#closeMarker(id));
-  }
-
-  async clearDeferredClose(id: string): Promise<void> {
-    await rm(this.#closeMarker(id), { force: true });
-  }
-
-  /**
-   * Marks the volume's file system for a full check. A failing file system may be unable to record that in its
-   * superblock.
-   */
-  async markFailed(id: string): Promise<void> {
-    if (this.hasFailed(id)) return;
-    await writeFile(this.#failureMarker(id), "");
+  async mark(id: string, marker: Marker): Promise<void> {
+    if (this.isMarked(id, marker)) return;
+    await writeFile(join(this.path, `${id}.${marker}`), "");
     await flushPath(this.path);
   }
 
-  hasFailed(id: string): boolean {
-    return existsSync(this.#failureMarker(id));
+  isMarked(id: string, marker: Marker): boolean {
+    return existsSync(join(this.path, `${id}.${marker}`));
   }
 
-  async clearFailure(id: string): Promise<void> {
-    await rm(this.#failureMarker(id), { force: true });
+  async unmark(id: string, marker: Marker): Promise<void> {
+    await rm(join(this.path, `${id}.${marker}`), { force: true });
   }
 
-  #failureMarker(id: string): string {
-    return join(this.path, `${id}.failed`);
-  }
-
-  #closeMarker(id: string): string {
-    return join(this.path, `${id}.closing`);
-  }
-
-  async #missingDirectory(id: string): Promise<string | undefined> {
+  /** Returns the volume's directory if its disk is missing. */
+  async missingDirectory(id: string): Promise<string | undefined> {
     const entry = join(this.path, id);
     return existsSync(entry) ? undefined : readlink(entry).catch(ignoreErrorCodes("ENOENT"));
   }
 
   async #requireDiskMounted(id: string): Promise<void> {
-    const directory = await this.#missingDirectory(id);
+    const directory = await this.missingDirectory(id);
     if (directory !== undefined)
       throw new Error(
         `${directory} does not exist: mount its disk, or remove the symlink ${join(this.path, id)} if the disk is permanently lost`,

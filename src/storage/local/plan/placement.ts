@@ -73,10 +73,11 @@ export function nodeReservedBytes({
   return isNodeDisk ? Math.min(totalBytes / 10, 10_240 * mebibyte) : 0;
 }
 
-/** Returns the capacity for new volumes, assuming that every existing volume fills up. */
-export function remainingCapacity(space: DirectorySpace, overcommit: number): number {
+/** Returns the capacity for new volumes, if every existing volume fills up. `mustBeFree` caps it at the free space. */
+export function remainingCapacity(space: DirectorySpace, overcommit: number, mustBeFree = false): number {
   const freeBytes = space.availableBytes - nodeReservedBytes(space);
   if (freeBytes <= 0) return 0;
   const remainingBytes = (freeBytes + space.usedBytes) * overcommit - space.committedBytes;
-  return Math.max(Math.floor(remainingBytes / mebibyte), 0) * mebibyte;
+  const bytes = mustBeFree ? Math.min(remainingBytes, freeBytes) : remainingBytes;
+  return Math.max(Math.floor(bytes / mebibyte), 0) * mebibyte;
 }
