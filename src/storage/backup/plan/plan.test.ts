@@ -4,6 +4,7 @@ import { keyOf } from "#control-plane/controllers/controller.ts";
 import type { Node, PersistentVolume, PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import type { VolumeInfo } from "#storage/local/plan/calls.ts";
+import { trashAnnotationsOf } from "#storage/local/plan/trash.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Manifest } from "./manifest.ts";
 import { planRestore } from "./restore-plan.ts";
@@ -159,4 +160,38 @@ test("mistaken flags restore nothing", () => {
     assert.deepEqual(plan(flags).steps, []);
     assert.match(plan(flags).problems[0] ?? "", problem);
   }
+});
+
+test("a volume that was converted from any type of class is restored as a preallocated image", () => {
+  for (const [key, value] of Object.entries({ volumeGroup: "disks", overcommit: "2", enforcement: "quota" }))
+    assert.deepEqual(localParametersOf({ ...local, parameters: { [key]: value } }, true), {
+      enforcement: "image",
+    });
+});
+
+test("a volume is restored within its class's allowedTopologies, unless a node is requested", () => {
+  const nodes = [node("new1"), { ...node("new2"), metadata: { name: "new2", labels: { disk: "ssd" } } }];
+  const allowedTopologies = [{ matchLabelExpressions: [{ key: "disk", values: ["ssd"] }] }];
+  const view = { nodes, classes: [{ ...local, allowedTopologies }] };
+  assert.equal(placements(plan({ pvc: "shop/a" }, view)), "shop/a@new2");
+  assert.equal(placements(plan({ pvc: "shop/a", node: "new1" }, view)), "shop/a@new1");
+});
+
+test("an expansion that never succeeded does not enlarge a restored volume", () => {
+  const stuck = claim("a");
+  stuck.spec.resources = { requests: { storage: "900Ti" } };
+  stuck.status.capacity = { storage: "100" };
+  assert.equal(selectVolumes({ ...original, claims: [stuck] }).sources[0]?.description.request, "100");
+  assert.equal(plan({ pvc: "shop/a" }, { claims: [stuck] }).steps[0]?.sizeBytes, 100);
+});
+
+test("backups and the trash skip a pod's ephemeral volume, but no other PVC that the pod owns", () => {
+  const skips = (name: string, controller: boolean): boolean[] => {
+    const owned = claim(name);
+    owned.metadata.ownerReferences = [{ apiVersion: "v1", kind: "Pod", name: "db", uid: "db", controller }];
+    const { omitted } = selectVolumes({ ...original, claims: [owned], volumes: [volume(name, "old1")] });
+    return [omitted.length > 0, Object.keys(trashAnnotationsOf(owned)).length > 0];
+  };
+  assert.deepEqual(skips("db-scratch", true), [true, true]);
+  assert.deepEqual([...skips("db-data", false), ...skips("data-db", true)], [false, false, false, false]);
 });

@@ -13,7 +13,7 @@ import type {
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { claimKeysOfPod, isPodFinished } from "#control-plane/controllers/pod.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
-import { handleOf, isDeleted, requestedBytes } from "#storage/local/plan/objects.ts";
+import { handleOf, isAllowedByClass, isDeleted } from "#storage/local/plan/objects.ts";
 import { describeLiveCopy, describeOmission } from "./manifest.ts";
 import type { Manifest, SavedVolume } from "./manifest.ts";
 import type { RestoreRequest } from "./restore-request.ts";
@@ -90,10 +90,10 @@ export function planRestore(manifest: Manifest, view: RestoreView, request: Rest
     const fallbacks = [origin, ...siblings, emptiestNode(view, group, plan.steps)];
     for (const step of group) {
       const className = keyOf(step.storageClass);
-      const name = (requested === undefined ? [handleOf(step.volume)?.node, ...fallbacks] : [requested]).find(
-        (each) => freeBytes(view, each, className) !== undefined,
-      );
-      const node = view.nodes.find((each) => keyOf(each) === name);
+      const node = (requested === undefined ? [handleOf(step.volume)?.node, ...fallbacks] : [requested])
+        .flatMap((name) => view.nodes.filter((each) => keyOf(each) === name))
+        .filter((each) => requested !== undefined || isAllowedByClass(each, step.storageClass))
+        .find((each) => freeBytes(view, each, step) > -Infinity);
       const subject =
         requested === undefined
           ? "no schedulable node supports"
@@ -153,7 +153,7 @@ function planStep(
     // A volume whose size was not enforced may have outgrown it.
     saved.dataBytes,
     request.minSizeBytes,
-    claim ? requestedBytes(claim) : quantityValue(saved.request),
+    quantityValue((claim?.status.capacity ?? claim?.spec.resources?.requests)?.["storage"] ?? saved.request),
   );
   // A converted volume is replicated although its class is not.
   const wasReplicated = volume
@@ -179,12 +179,12 @@ function currentNodeOf(view: RestoreView, claim: string): string | undefined {
   return handleOf(objectsOf(view, claim).volume)?.node;
 }
 
-function freeBytes(
-  { capacities }: RestoreView,
-  node: string | undefined,
-  className: string,
-): number | undefined {
-  return capacities.find((each) => each.node === node && each.className === className)?.freeBytes;
+/** Returns -Infinity if the node does not support the step's class. */
+function freeBytes({ capacities }: RestoreView, node: Node, { storageClass }: UnplacedStep): number {
+  const [name, className] = [node, storageClass].map(keyOf);
+  return (
+    capacities.find((each) => each.node === name && each.className === className)?.freeBytes ?? -Infinity
+  );
 }
 
 /** Returns the schedulable node that supports all classes of the group, and has the most space after the earlier steps. */
@@ -194,8 +194,8 @@ function emptiestNode(
   earlier: readonly RestoreStep[],
 ): string | undefined {
   const candidates = view.nodes.filter(isSchedulable).map((node) => {
-    const free = group.map(
-      ({ storageClass }) => freeBytes(view, keyOf(node), keyOf(storageClass)) ?? -Infinity,
+    const free = group.map((step) =>
+      isAllowedByClass(node, step.storageClass) ? freeBytes(view, node, step) : -Infinity,
     );
     const plannedBytes = earlier.reduce((sum, step) => sum + (step.node === node ? step.sizeBytes : 0), 0);
     return { name: keyOf(node), bytes: Math.min(...free) - plannedBytes };

@@ -16,7 +16,9 @@ export function localParametersOf(
   shouldReplicate = false,
 ): Record<string, string> {
   const { replicas: _, ...parameters } = storageClass.parameters ?? {};
-  return shouldReplicate ? { ...parameters, enforcement: "image" } : parameters;
+  // A converted volume keeps its class, which may not describe a preallocated image.
+  const { volumeGroup: __, overcommit: ___, ...ofImage } = parameters;
+  return shouldReplicate ? { ...ofImage, enforcement: "image" } : parameters;
 }
 
 /** A copy under another name gets no labels or annotations, so that Helm and operators do not take it for their own. */

@@ -10,7 +10,7 @@ import type {
   Pod,
 } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
-import { handleOf } from "#storage/local/plan/objects.ts";
+import { handleOf, isEphemeral } from "#storage/local/plan/objects.ts";
 import type { Omission, VolumeDescription } from "./manifest.ts";
 
 export interface ClusterObjects {
@@ -66,15 +66,10 @@ function selectClaim(
   nodes: readonly Node[],
 ): Source | Omission {
   const name = keyOf(claim);
-  const { labels = {}, annotations, ownerReferences = [] } = claim.metadata;
+  const { labels = {}, annotations } = claim.metadata;
   if (annotations?.[backupAnnotation] === "false")
     return excluded(name, `the PVC has the annotation ${backupAnnotation}=false`);
-  if (
-    ownerReferences.some(
-      ({ kind, name: pod }) => kind === "Pod" && claim.metadata.name?.startsWith(`${pod}-`),
-    )
-  )
-    return excluded(name, "the volume is ephemeral");
+  if (isEphemeral(claim)) return excluded(name, "the volume is ephemeral");
   if (volume === undefined || volume.spec.claimRef?.uid !== claim.metadata.uid)
     return { name, reason: "the PVC has no PersistentVolume", isFailure: claim.status.phase !== "Pending" };
   const handle = handleOf(volume);
@@ -87,6 +82,7 @@ function selectClaim(
       isFailure: true,
     };
   const capacity = volume.spec.capacity?.["storage"] ?? "0";
+  const request = claim.spec.resources?.requests?.["storage"] ?? capacity;
   const isBlock = volume.spec.volumeMode === "Block";
   const description: VolumeDescription = {
     name,
@@ -96,7 +92,8 @@ function selectClaim(
     accessModes: claim.spec.accessModes ?? [],
     storageClassName: storageClassOf(claim),
     reclaimPolicy: volume.spec.persistentVolumeReclaimPolicy ?? "Retain",
-    request: claim.spec.resources?.requests?.["storage"] ?? capacity,
+    // A larger request is an expansion that has not succeeded, and may fit on no node.
+    request: quantityValue(request) > quantityValue(capacity) ? capacity : request,
     sizeBytes: quantityValue(capacity),
     isBlock,
     isReplicated: isReplicated(volume),

@@ -54,6 +54,12 @@ export function requestedBytes({ spec }: PersistentVolumeClaim): number {
   return quantityValue(spec.resources?.requests?.["storage"] ?? "0");
 }
 
+/** Returns whether the PVC is a pod's generic ephemeral volume. Other PVCs can have a pod as their owner too. */
+export function isEphemeral({ metadata: { name = "", ownerReferences = [] } }: KubeObject): boolean {
+  const owner = ownerReferences.find(({ controller }) => controller);
+  return owner?.kind === "Pod" && name.startsWith(`${owner.name}-`);
+}
+
 export function isDeleted({ metadata }: KubeObject): boolean {
   return metadata.deletionTimestamp !== undefined;
 }

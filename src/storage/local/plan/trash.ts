@@ -10,6 +10,7 @@ import { valueIn } from "#kube/contracts/config-key.ts";
 import { driverName } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { callNode } from "./nodes.ts";
+import { isEphemeral } from "./objects.ts";
 
 /** If "true" on a PersistentVolume, its data is removed immediately when the volume is reclaimed. */
 const skipTrashAnnotation = `${driverName}/skip-trash`;
@@ -25,9 +26,8 @@ export function trashRetentionMs(view: View, { metadata }: PersistentVolume): nu
 }
 
 /** Returns annotations for a PVC's new volume. The ephemeral volumes of pods would push valuable data out of the trash. */
-export function trashAnnotationsOf({ metadata }: PersistentVolumeClaim): Record<string, string> {
-  const isEphemeral = metadata.ownerReferences?.some(({ kind, controller }) => kind === "Pod" && controller);
-  return isEphemeral ? { [skipTrashAnnotation]: "true" } : {};
+export function trashAnnotationsOf(claim: PersistentVolumeClaim): Record<string, string> {
+  return isEphemeral(claim) ? { [skipTrashAnnotation]: "true" } : {};
 }
 
 /**
