@@ -18,6 +18,7 @@ import {
 import type { PersistentVolume } from "#control-plane/controllers/kubernetes.ts";
 import { isDefaultStorageClass } from "#kube/kinds/default-class.ts";
 import { snapshotClasses, snapshotContents, snapshots } from "./plan/snapshot-api.ts";
+import { selectedNodeAnnotation } from "./plan/objects.ts";
 import { crds } from "./plan/crds.ts";
 import { snapshotCrdFor } from "./plan/snapshot-crds.ts";
 import { StorageTestCluster } from "./cluster.test-support.ts";
@@ -197,6 +198,41 @@ test("a volume is removed if its PVC is deleted before the node's response arriv
   await cluster.waitUntilDeleted(claims, "hasty");
   assert.deepEqual(await cluster.owners("a"), []);
   cluster.droppingResponses.clear();
+});
+
+test("a clone is bound although its source was deleted during the copy", async () => {
+  await cluster.createClaim("old-name", "1Mi");
+  await cluster.createPod("old-name", onNode("a"));
+  writeFileSync(await fileIn("old-name"), "kept");
+  cluster.droppingResponses.add("a");
+  await cluster.createClaim("new-name", "1Mi", from("PersistentVolumeClaim", "old-name"));
+  await until(async () => (await cluster.owners("a")).includes("default/new-name"), "the copy");
+  for (const resource of [pods, claims]) await cluster.delete(resource, "old-name");
+  await cluster.waitUntilDeleted(claims, "old-name");
+  cluster.droppingResponses.clear();
+  assert.equal(readFileSync(await fileIn("new-name"), "utf8"), "kept");
+  await cluster.delete(claims, "new-name");
+  await until(async () => (await cluster.owners("a")).length === 0, "the removal of both volumes");
+});
+
+test("a PVC with Immediate binding leaves a node whose space another PVC has taken", async () => {
+  await addClass("immediate");
+  const size = String(
+    Math.floor(0.7 * (await cluster.stores.get("a")!.capacity({ fsType: "ext4", overcommit: 1 }))),
+  );
+  const spec = { storageClassName: "immediate" };
+  await cluster.createClaim("winner", size, spec);
+  const {
+    metadata,
+    spec: { accessModes, resources },
+  } = await cluster.waitUntilBound("winner");
+  const annotations = { [selectedNodeAnnotation]: metadata.annotations![selectedNodeAnnotation]! };
+  await cluster.client.create(claims, {
+    metadata: { name: "loser", namespace: "default", annotations },
+    spec: { ...spec, accessModes, resources },
+  });
+  await cluster.waitUntilBound("loser");
+  for (const name of ["winner", "loser"]) await cluster.delete(claims, name);
 });
 
 test("a PVC with a data source of another kind is left to its populator", async () => {

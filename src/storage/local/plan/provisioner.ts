@@ -109,7 +109,8 @@ function* provision(
   if (typeof placement === "string") return yield* warn(claim, storageClass, placement);
   const refusal = placement.replicas && replication.refusalOf(view, claim);
   if (refusal !== undefined) return yield* warn(claim, storageClass, refusal);
-  const source = dataSource && (yield* resolveDataSource(view, claim.metadata.namespace ?? "", dataSource));
+  const resolved = dataSource && (yield* resolveDataSource(view, claim.metadata.namespace ?? "", dataSource));
+  const source = typeof resolved === "string" ? ((yield* finishedCopy(view, claim)) ?? resolved) : resolved;
   if (typeof source === "string") {
     yield* warn(claim, storageClass, source);
     const isRecent = nowMs - Date.parse(claim.metadata.creationTimestamp ?? "") < 30 * sourceCheckMs;
@@ -135,6 +136,14 @@ function* provision(
       : yield* cleanUpAttempt(view, replication, claim);
   if (clean !== undefined)
     yield* createVolume(view, clean, { storageClass, placement, nodeName, source, replication, nowMs });
+}
+
+/** Finds a copy that has outlasted its source. It can serve as its own source, because "create" is idempotent. */
+function* finishedCopy(view: View, claim: PersistentVolumeClaim): Plan<Handle | undefined> {
+  const [node, id] = [claim.metadata.annotations?.[attemptedNodeAnnotation], volumeNameOf(claim)];
+  if (node === undefined) return undefined;
+  const outcome = yield* callNode(view, node, "inspect", { id });
+  return outcome.state === "done" && outcome.result !== null ? { node, id } : undefined;
 }
 
 interface ProvisionRequest {
@@ -175,8 +184,10 @@ function* createVolume(view: View, original: PersistentVolumeClaim, request: Pro
   if (outcome.state === "working") return;
   if (outcome.state !== "done") {
     yield* warn(claim, storageClass, outcome.message);
+    // With Immediate binding, a node that still offers the capacity would be chosen again, without any backoff.
+    const isFull = publishedCapacity(view, node, keyOf(storageClass)) < requestedBytes(claim);
     const canReschedule =
-      source === undefined && waitsForPod(storageClass) && !scheduledConsumer(view, claim);
+      source === undefined && (waitsForPod(storageClass) || isFull) && !scheduledConsumer(view, claim);
     if (outcome.state === "failed" && canReschedule) return yield* reschedule(claim);
     retryWithBackoff(outcome.message);
   }
@@ -188,7 +199,7 @@ function* createVolume(view: View, original: PersistentVolumeClaim, request: Pro
   yield* requeueAfter(1);
 }
 
-/** Clears the selected node, so that the scheduler selects again after its own backoff. */
+/** Clears the selected node, so that a node is selected again. The scheduler does so after its own backoff. */
 function* reschedule(claim: PersistentVolumeClaim): Plan {
   const annotations = { ...clearAttempt.annotations, [selectedNodeAnnotation]: null };
   yield* updateMetadata(persistentVolumeClaims, claim, { ...clearAttempt, annotations });

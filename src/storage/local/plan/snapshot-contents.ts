@@ -5,13 +5,14 @@
 import { find, patch, record } from "#control-plane/controllers/controller.ts";
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
 import { nodes } from "#control-plane/controllers/kubernetes.ts";
+import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import { timestamp } from "#control-plane/controllers/pod.ts";
 import { driverName, formatHandle, parseHandle } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { callNode, retryWithBackoff } from "./nodes.ts";
 import { isDeleted, updateMetadata } from "./objects.ts";
 import { finalizers, snapshotContents } from "./snapshot-api.ts";
-import type { SnapshotContent } from "./snapshot-api.ts";
+import type { SnapshotContent, VolumeSnapshot } from "./snapshot-api.ts";
 
 /** LVM reserves names that start with "snapshot". */
 const idPrefix = "snap-";
@@ -27,12 +28,12 @@ export function* planContent(view: View, name: string, nowMs: number): Plan {
     finalizers: { [finalizers.boundContent]: true },
   });
   if (content.status?.readyToUse === true) return;
+  const fail = (cause: string): Plan => {
+    const message = `Failed to create snapshot: ${cause}`;
+    return reportSnapshotError(snapshotContents, content, "SnapshotCreationFailed", message, nowMs);
+  };
   if (handle === undefined)
-    return yield* reportFailure(
-      content,
-      `"${volumeHandle ?? snapshotHandle}" is not a valid handle for driver ${driverName}`,
-      nowMs,
-    );
+    return yield* fail(`"${volumeHandle ?? snapshotHandle}" is not a valid handle for driver ${driverName}`);
   const { namespace, name: snapshotName } = content.spec.volumeSnapshotRef;
   const { node, id } = handle;
   const outcome = source
@@ -45,7 +46,7 @@ export function* planContent(view: View, name: string, nowMs: number): Plan {
   if (outcome.state === "working") return;
   if (outcome.state !== "done" || outcome.result === null) {
     const message = outcome.state === "done" ? `node "${node}" has no snapshot ${id}` : outcome.message;
-    yield* reportFailure(content, message, nowMs);
+    yield* fail(message);
     retryWithBackoff(message);
   }
   const status = {
@@ -86,11 +87,16 @@ function* finalizeContent(view: View, content: SnapshotContent, handle: Handle |
   yield* updateMetadata(snapshotContents, content, { finalizers: { [finalizers.boundContent]: false } });
 }
 
-/** Keeps the first error. Updating it on each attempt would trigger another attempt, in an endless loop. */
-function* reportFailure(content: SnapshotContent, reason: string, nowMs: number): Plan {
-  const message = `Failed to create snapshot: ${reason}`;
-  yield* record(content, "Warning", "SnapshotCreationFailed", message);
-  if (content.status?.error !== undefined) return;
+/** Keeps the first error. Each update would trigger another attempt, or a rewording by upstream's controller. */
+export function* reportSnapshotError<T extends SnapshotContent | VolumeSnapshot>(
+  resource: Resource<T>,
+  object: T,
+  reason: string,
+  message: string,
+  nowMs: number,
+): Plan {
+  yield* record(object, "Warning", reason, message);
+  if (object.status?.error !== undefined) return;
   const status = { readyToUse: false, error: { message, time: timestamp(nowMs) } };
-  yield* patch(snapshotContents, content, "merge", { status }, "status");
+  yield* patch(resource, object, "merge", { status }, "status");
 }

@@ -44,3 +44,10 @@ test("a snapshot of a pre-provisioned content is reconciled when that content is
   assert.deepEqual(keys(content), ["imported"]);
   assert.deepEqual(keys(), ["imported", "shop/data"]);
 });
+
+test("a snapshot without a class gets a warning if its PVC does not exist", () => {
+  const world = new World();
+  const spec = { source: { persistentVolumeClaimName: "typo" } };
+  world.put(snapshots, { metadata: { namespace: "shop", name: "data" }, spec });
+  assert.match(world.runOnce(snapshotController, "shop/data").join(), /^event Warning .*"typo" not found$/);
+});

@@ -39,7 +39,7 @@ import {
   snapshots,
 } from "./snapshot-api.ts";
 import type { SnapshotClass, SnapshotContent, VolumeSnapshot } from "./snapshot-api.ts";
-import { planContent } from "./snapshot-contents.ts";
+import { planContent, reportSnapshotError } from "./snapshot-contents.ts";
 import { dataSourceOf } from "./sources.ts";
 
 export const snapshotController: Controller = {
@@ -131,11 +131,13 @@ function* createContent(view: View, original: VolumeSnapshot, nowMs: number): Pl
   if (claim === undefined || handle === undefined) {
     const namesLocalClass =
       original.spec.volumeSnapshotClassName !== undefined && snapshotClass?.driver === driverName;
-    if (namesLocalClass && claim === undefined)
-      yield* reject(`persistentvolumeclaim "${claimName}" not found`);
+    const notFound = `persistentvolumeclaim "${claimName}" not found`;
+    if (namesLocalClass && claim === undefined) yield* reject(notFound);
+    // The status is left alone, because the PVC may yet be created for another driver.
+    else if (claim === undefined) yield* record(original, "Warning", "SnapshotPVCSourceMissing", notFound);
     else if (namesLocalClass && isBound)
       yield* reject(`the volume of PVC ${claimName} does not belong to driver ${driverName}`);
-    else if (claim !== undefined && !isBound && localClassOf(view, claim) !== undefined)
+    else if (!isBound && localClassOf(view, claim) !== undefined)
       yield* reject(`the PVC ${claimName} is not yet bound to a PV, will not attempt to take a snapshot`);
     else if (isBound && volume?.spec.csi) yield* leaveToUpstream(original, volume.spec.csi.driver, nowMs);
     return;
@@ -281,12 +283,7 @@ function* releaseClaim(view: View, { metadata, spec }: VolumeSnapshot): Plan {
     yield* updateMetadata(persistentVolumeClaims, claim, { finalizers: { [finalizers.sourceClaim]: false } });
 }
 
-/** Never overwrites an existing error. Two controllers would otherwise keep replacing each other's wording. */
 function* reportFailure(snapshot: VolumeSnapshot, reason: string, message: string, nowMs: number): Plan {
-  yield* record(snapshot, "Warning", reason, message);
-  if (snapshot.status?.error === undefined) {
-    const status = { readyToUse: false, error: { message, time: timestamp(nowMs) } };
-    yield* patch(snapshots, snapshot, "merge", { status }, "status");
-  }
+  yield* reportSnapshotError(snapshots, snapshot, reason, message, nowMs);
   yield* requeueWithAgeBackoff(snapshot, nowMs);
 }
