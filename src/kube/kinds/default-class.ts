@@ -41,7 +41,7 @@ export function specifiesStorageClass(claim: KubeObject): boolean {
 }
 
 /** If several classes are marked as default, the newest wins. Ties are broken by name. */
-function newestDefault(classes: readonly KubeObject[], annotations: readonly string[]): string | undefined {
+export function newestDefault(classes: readonly KubeObject[], annotations: string[]): string | undefined {
   const created = ({ metadata }: KubeObject): string => metadata.creationTimestamp ?? "";
   const [first] = classes
     .filter((each) => isMarkedDefault(each, annotations))

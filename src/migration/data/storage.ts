@@ -4,7 +4,7 @@
  */
 import { existsSync, statfsSync } from "node:fs";
 import { dirname } from "node:path";
-import { callNode } from "#storage/local/inventory.ts";
+import { callNodeUntilDone } from "#storage/local/inventory.ts";
 import { largestVolumeBytes } from "#storage/local/node/disk-sizes.ts";
 import { StorageCallHandler } from "#storage/local/node/call-handler.ts";
 import { storeOf } from "#storage/local/node/removal.ts";
@@ -25,13 +25,7 @@ export interface Storage {
 
 export function clusterStorage(dataDir: string): Storage {
   const call: Storage["call"] = (node, name, request) =>
-    withAdminClient(dataDir, async (client) => {
-      // The node holds each call for a few seconds, so this loop does not spin.
-      for (;;) {
-        const result = await callNode(client, node, name, request);
-        if (result !== undefined) return result;
-      }
-    });
+    withAdminClient(dataDir, (client) => callNodeUntilDone(client, node, name, request));
   return { call, capacityBytes: (node, placement) => call(node, "room", { placement }) };
 }
 

@@ -1,8 +1,8 @@
 /** Reads the state of the cluster that backups and restores are planned from. */
 import { StatusError } from "#lib/base/errors.ts";
 import { waitUntil } from "#lib/async/wait.ts";
+import { listIfServed } from "#kube/client/list-if-served.ts";
 import type { Client } from "#kube/client/types.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import {
   nodes,
@@ -11,7 +11,7 @@ import {
   pods,
   storageClasses,
 } from "#control-plane/controllers/kubernetes.ts";
-import type { Resource, StorageClass } from "#control-plane/controllers/kubernetes.ts";
+import type { StorageClass } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { callNode, takeInventory } from "#storage/local/inventory.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
@@ -23,16 +23,16 @@ import type { ClusterObjects } from "./plan/selection.ts";
 
 export async function readClusterObjects(client: Client): Promise<ClusterObjects> {
   return {
-    claims: await list(client, persistentVolumeClaims),
-    volumes: await list(client, persistentVolumes),
-    nodes: await list(client, nodes),
-    pods: await list(client, pods),
+    claims: await listIfServed(client, persistentVolumeClaims),
+    volumes: await listIfServed(client, persistentVolumes),
+    nodes: await listIfServed(client, nodes),
+    pods: await listIfServed(client, pods),
   };
 }
 
 export async function readRestoreView(client: Client): Promise<RestoreView> {
   const objects = await readClusterObjects(client);
-  const classes = (await list(client, storageClasses)).filter(
+  const classes = (await listIfServed<StorageClass>(client, storageClasses)).filter(
     ({ provisioner }) => provisioner === driverName,
   );
   const { entries } = await takeInventory(client);
@@ -68,8 +68,4 @@ async function queryCapacity(
     if (error instanceof StatusError) return [];
     throw error;
   }
-}
-
-async function list<T extends KubeObject>(client: Client, resource: Resource<T>): Promise<T[]> {
-  return (await client.list<T>(resource)).items;
 }

@@ -2,7 +2,6 @@
  * Implements `trivet volumes adopt` and `trivet volumes remove`, for local volumes and snapshots on a node's disk that
  * no API object refers to. Runs in the CLI, with the administrator's credentials.
  */
-import { hasReason } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { keyOf, splitKey } from "#control-plane/controllers/controller.ts";
 import {
@@ -20,6 +19,7 @@ import type {
 import { isDefaultStorageClass } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isReplicated, primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
+import { ignoreReasons } from "#ops/undo/object-client.ts";
 import { callNodeUntilDone, findEntry, takeInventory } from "./inventory.ts";
 import type { VolumeEntry } from "./inventory.ts";
 import { driverName, formatHandle } from "./plan/calls.ts";
@@ -212,7 +212,7 @@ export async function deleteKeepingData(
   await client.delete(resource, undefined, name, { preconditions: { uid } });
   await client
     .patch(resource, undefined, name, "merge", { metadata: { uid, finalizers: null } })
-    .catch(ignoreNotFound);
+    .catch(ignoreReasons("NotFound"));
 }
 
 async function requireData(client: Client, orphan: Orphan): Promise<void> {
@@ -245,11 +245,7 @@ export function find<T extends KubeObject>(
   resource: Resource<T>,
   { namespace, name }: { namespace?: string; name: string },
 ): Promise<T | undefined> {
-  return client.get<T>(resource, namespace, name).catch(ignoreNotFound);
-}
-
-function ignoreNotFound(error: unknown): undefined {
-  if (!hasReason(error, "NotFound")) throw error;
+  return client.get<T>(resource, namespace, name).catch(ignoreReasons("NotFound"));
 }
 
 function nameTaken(object: KubeObject): Error {

@@ -96,7 +96,7 @@ export class VolumeStore {
    * lock.
    */
   async start(): Promise<void> {
-    await this.#records.ensureDirectory();
+    await mkdir(this.#records.path, { recursive: true, mode: 0o700 });
     await this.trash.load();
     for (const id of await this.#records.ids())
       this.#locks
@@ -121,16 +121,19 @@ export class VolumeStore {
     return volume?.state === "ready" ? this.#info(volume) : null;
   }
 
-  /** Rejects if the volume does not exist. */
-  get(id: string): Promise<Volume> {
-    return this.#requireReady(id);
+  /** Rejects if the volume does not exist. Takes it out of the trash, because a restored datastore may use it again. */
+  async get(id: string): Promise<Volume> {
+    await this.trash.takeOut(id);
+    const volume = await this.#records.read(id);
+    if (volume?.state === "ready") return volume;
+    throw new Error(`${this.#records.path}/${id} does not exist: the node's data has been removed`);
   }
 
   /** Replaces the record of a closed volume or a draft, under its lock. If `change` fails, a draft is removed. */
   update(id: string, change: (volume: Volume) => Promise<Volume>): Promise<Volume> {
     return this.#locks.runExclusive(id, async () => {
       const found = await this.#records.read(id);
-      const volume = found?.state === "making" ? found : await this.#requireReady(id);
+      const volume = found?.state === "making" ? found : await this.get(id);
       if (await isOpen(volume)) throw new Error(`volume ${id} is still in use by a pod`);
       try {
         return await this.#records.write(await change(volume));
@@ -241,7 +244,7 @@ export class VolumeStore {
 
   /** Rejects if `convertToImage` would lack space. Changes nothing. */
   async checkConversion(id: string): Promise<void> {
-    const volume = await this.#requireReady(id);
+    const volume = await this.get(id);
     const neededBytes = await conversionBytes(this.#context, volume);
     const placement = imagePlacementOf(volume);
     this.#requireAvailable(placement, neededBytes, await this.trash.capacity(placement));
@@ -250,7 +253,7 @@ export class VolumeStore {
   /** Makes a closed volume of any type a fully preallocated image. A failure or a crash loses no data. */
   convertToImage(id: string): Promise<void> {
     return this.#locks.runExclusive(id, async () => {
-      const volume = await removeLeftover(this.#context, await this.#requireReady(id));
+      const volume = await removeLeftover(this.#context, await this.get(id));
       if (await isOpen(volume)) throw new Error(`volume ${id} is still in use by a pod`);
       const neededBytes = await conversionBytes(this.#context, volume);
       if (volume.enforcement !== "image")
@@ -269,7 +272,7 @@ export class VolumeStore {
 
   grow(id: string, requestedBytes: number): Promise<VolumeInfo> {
     return this.#locks.runExclusive(id, async () => {
-      const old = await this.#requireReady(id);
+      const old = await this.get(id);
       const sizeBytes = volumeSize(requestedBytes, old.fsType);
       if (sizeBytes <= old.sizeBytes) return this.#info(await this.#finishGrowing(old));
       const volume = await this.#locks.runExclusive(capacityLock, async () => {
@@ -309,7 +312,7 @@ export class VolumeStore {
   /** Returns the directory or device to expose to pods. The volume cannot be removed until it is closed. */
   open(id: string, isBlock: boolean, mountOptions: readonly string[]): Promise<string> {
     return this.#locks.runExclusive(id, async () => {
-      const volume = await this.#requireReady(id);
+      const volume = await this.get(id);
       if (volume.isSnapshot || volume.isBlock !== isBlock)
         throw new Error(`${id} is not a volume with volumeMode ${isBlock ? "Block" : "Filesystem"}`);
       if (!(await this.#reservations.isSatisfied(volume))) await this.#reserve(volume);
@@ -331,7 +334,7 @@ export class VolumeStore {
    * reservation.
    */
   async checkHealth(id: string, mountOptions: readonly string[]): Promise<VolumeCondition | undefined> {
-    const volume = await this.#requireReady(id);
+    const volume = await this.get(id);
     const isMountedReadOnly = mountOptions.some((options) => options.split(",").includes("ro"));
     const state = isMountedReadOnly ? "healthy" : await this.#observeFileSystem(volume);
     if (state !== "healthy") {
@@ -398,8 +401,8 @@ export class VolumeStore {
       if (sourceId === undefined) return work();
       // Check the source before waiting for its lock. Two volumes that name each other as source would otherwise
       // deadlock.
-      await this.#requireReady(sourceId);
-      return this.#locks.runExclusive(sourceId, async () => work(await this.#requireReady(sourceId)));
+      await this.get(sourceId);
+      return this.#locks.runExclusive(sourceId, async () => work(await this.get(sourceId)));
     });
   }
 
@@ -504,14 +507,6 @@ export class VolumeStore {
       await this.#backend(volume).remove(volume);
     }
     await this.#records.drop(id);
-  }
-
-  /** Also takes the volume out of the trash, because a restored datastore may use it again. */
-  async #requireReady(id: string): Promise<Volume> {
-    await this.trash.takeOut(id);
-    const volume = await this.#records.read(id);
-    if (volume?.state === "ready") return volume;
-    throw new Error(`${this.#records.path}/${id} does not exist: the node's data has been removed`);
   }
 
   #info(volume: Volume): VolumeInfo {

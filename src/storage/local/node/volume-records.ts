@@ -100,10 +100,6 @@ export class VolumeRecords {
     return directories.filter((each) => each !== undefined);
   }
 
-  async ensureDirectory(): Promise<void> {
-    await mkdir(this.path, { recursive: true, mode: 0o700 });
-  }
-
   /**
    * Creates the volume's directory and record. Only root can enter the directory, whatever modes pods set inside it.
    */

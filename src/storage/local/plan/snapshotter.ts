@@ -23,6 +23,7 @@ import { equal } from "#control-plane/controllers/equality.ts";
 import { persistentVolumeClaims, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
 import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import { timestamp } from "#control-plane/controllers/pod.ts";
+import { newestDefault } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { driverName, formatHandle } from "./calls.ts";
 import { backoff } from "./nodes.ts";
@@ -199,14 +200,9 @@ function* leaveToUpstream(snapshot: VolumeSnapshot, driver: string, nowMs: numbe
 function* classOf({ spec }: VolumeSnapshot): Plan<SnapshotClass | undefined> {
   if (spec.volumeSnapshotClassName !== undefined)
     return yield* find(snapshotClasses, undefined, spec.volumeSnapshotClassName);
-  return (yield* list(snapshotClasses, undefined))
-    .filter(
-      ({ driver, metadata }) =>
-        driver === driverName && metadata.annotations?.[defaultSnapshotClassAnnotation] === "true",
-    )
-    .sort((a, b) =>
-      (b.metadata.creationTimestamp ?? "").localeCompare(a.metadata.creationTimestamp ?? ""),
-    )[0];
+  const classes = (yield* list(snapshotClasses, undefined)).filter(({ driver }) => driver === driverName);
+  const name = newestDefault(classes, [defaultSnapshotClassAnnotation]);
+  return classes.find((each) => keyOf(each) === name);
 }
 
 function* addFinalizers(snapshot: VolumeSnapshot): Plan<VolumeSnapshot> {
