@@ -162,6 +162,27 @@ test("an add-on that fails to start reports its error and is retried", async (co
   await until(() => host.list().every((each) => each.running && each.error === undefined), "all to run");
 });
 
+test("an add-on whose start hangs does not delay the others", async (context) => {
+  const cluster = await start(context);
+  const release = Promise.withResolvers<void>();
+  const started: string[] = [];
+  const hanging = (name: string): Addon => ({
+    ...recordingAddon(name, []),
+    async start() {
+      started.push(name);
+      await release.promise;
+      return { async close() {} };
+    },
+  });
+  const switched = cluster.host(hanging("a"), hanging("b")).switch({ enable: ["a", "b"], disable: [] });
+  try {
+    await until(() => started.length === 2, "both starts to begin");
+  } finally {
+    release.resolve();
+    await switched;
+  }
+});
+
 test("the route lists and enables add-ons, and rejects unknown names and invalid bodies", async (context) => {
   const cluster = await start(context);
   const catalogue = [recordingAddon("a", [])];

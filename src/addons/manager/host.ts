@@ -64,7 +64,7 @@ export class AddonHost {
   readonly #errors = new Map<string, string>();
   /** Callbacks by add-on name. They run after the add-on's next reconciliation, whether or not it succeeds. */
   readonly #waiters = new Map<string, (() => void)[]>();
-  readonly #worker: Promise<void>;
+  readonly #workers: Promise<void>[];
   #custom: CustomAddons | undefined;
 
   constructor(options: AddonHostOptions) {
@@ -81,7 +81,8 @@ export class AddonHost {
     });
     this.#informer.onChange((object) => this.#enqueueAll(object));
     void this.#informer.whenSynced().then(() => this.#enqueueAll(this.#state()));
-    this.#worker = this.#run();
+    // There is a worker for each key, so that an add-on that hangs delays no other.
+    this.#workers = [customAddonsKey, ...options.catalogue].map(() => this.#run());
   }
 
   /** Resolves once every enabled built-in add-on has started on this node, or has failed to. Never rejects. */
@@ -144,7 +145,7 @@ export class AddonHost {
   async close(): Promise<void> {
     this.#informer.stop();
     this.#queue.close();
-    await this.#worker;
+    await Promise.all(this.#workers);
     await this.#custom?.close();
     for (const addon of this.#running.values()) await addon.close();
     this.#running.clear();
