@@ -11,7 +11,7 @@ import { lastCopyGuard } from "../shared/flags.ts";
 import type { LastCopyFlags } from "../shared/flags.ts";
 import { isDataDirectory, removeDataDirectory } from "#ops/reset/data-directory.ts";
 import type { AddressFlags } from "#ops/setup/address-change.ts";
-import { saveAddressChanges } from "#ops/setup/address-change.ts";
+import { parseAddressFlags, saveAddressChanges } from "#ops/setup/address-change.ts";
 import { printable } from "../shared/output.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
@@ -82,6 +82,7 @@ export async function restartCommand(
   flags: AddressFlags & { timeout: number },
 ): Promise<void> {
   requireRoot("restart");
+  parseAddressFlags(flags);
   await checkApiServerFiles(readNodeSettings(flags.dataDir).apiServer ?? {});
   await stopProcess(context, flags);
   await startCommand(context, flags);

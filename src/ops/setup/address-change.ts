@@ -1,10 +1,12 @@
 /** Handles `trivet start --address` and `--peers`, which supply new addresses for this node and its peers. */
 import type { OperationContext } from "#lib/async/progress.ts";
-import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
+import { joinHostPort, splitHostPort } from "#lib/base/host-port.ts";
+import { writeIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { parsePeerAddresses, writePeerAddresses } from "#cluster/state/peer-addresses.ts";
+import { type PeerAddresses, parsePeerAddresses, writePeerAddresses } from "#cluster/state/peer-addresses.ts";
 import { parseNodeAddress } from "#ops/config/values.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
+import { requireNode } from "#ops/admin-client/node-access.ts";
 import { isStarted } from "#ops/service/process-control.ts";
 
 export interface AddressFlags {
@@ -15,24 +17,34 @@ export interface AddressFlags {
 
 /** Saves the new addresses for the next start. Does nothing if neither flag is set. */
 export function saveAddressChanges(context: OperationContext, flags: AddressFlags): void {
-  const { dataDir, peers } = flags;
-  if (flags.address === undefined && peers === undefined) return;
+  const { dataDir } = flags;
+  if (flags.address === undefined && flags.peers === undefined) return;
   if (isStarted(dataDir))
     throw new Error('the node is running: pass the new address to "trivet restart", or stop the node first');
-  const identity = readIdentity(dataDir);
-  if (identity === undefined) throw new Error(`there is no node in ${dataDir}`);
-  const address = flags.address === undefined ? undefined : parseNewAddress(flags.address, identity);
-  const peerAddresses = peers === undefined ? undefined : parsePeerAddresses(peers, identity.ports.peer);
+  const identity = requireNode(dataDir);
+  const { address, peerAddresses } = parseAddressFlags(flags);
   if (identity.role === "worker" && peerAddresses !== undefined) {
-    const endpoints = Object.values(peerAddresses).map((each) =>
-      each.replace(/:\d+$/, `:${identity.ports.api}`),
-    );
+    // A worker knows the API servers' ports, but not which node has which.
+    const ports = [...new Set(identity.endpoints.map((each) => splitHostPort(each).port))];
+    const hosts = Object.values(peerAddresses).map((each) => splitHostPort(each).host);
+    const endpoints = hosts.flatMap((host) => ports.map((port) => joinHostPort(host, port)));
     writeIdentity(dataDir, { ...identity, endpoints });
   } else if (peerAddresses !== undefined) writePeerAddresses(dataDir, peerAddresses);
   if (address === undefined || address === identity.address) return;
   context.progress.line(`  changing this node's address from ${identity.address} to ${address}`);
-  const latest = readIdentity(dataDir) ?? identity;
-  writeIdentity(dataDir, { ...latest, address, addressGiven: true });
+  writeIdentity(dataDir, { ...requireNode(dataDir), address, addressGiven: true });
+}
+
+/** Throws if a flag is invalid. Call this before stopping a node, which would otherwise stay down. */
+export function parseAddressFlags({ dataDir, address, peers }: AddressFlags): {
+  address: string | undefined;
+  peerAddresses: PeerAddresses | undefined;
+} {
+  return {
+    address: address === undefined ? undefined : parseNewAddress(address, requireNode(dataDir)),
+    peerAddresses:
+      peers === undefined ? undefined : parsePeerAddresses(peers, requireNode(dataDir).ports.peer),
+  };
 }
 
 /** Parses --address for an existing node, which cannot change its IP family. */

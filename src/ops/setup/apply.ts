@@ -31,7 +31,7 @@ export async function sendPlan(
     if (send === undefined) continue;
     await context.progress.step(name, async () => {
       if (!change.isAtomic) recordStarted(change, dataDir);
-      await retryTransient(timeoutMs, () => send(difference));
+      await retryTransient(timeoutMs, () => send(difference, () => recordStarted(change, dataDir)));
       recordApplied(dataDir, file, { [name]: applied });
       return "applied";
     });

@@ -7,6 +7,7 @@ import { openRequest, send } from "#lib/http/request.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
 import type { Deployment } from "#kube/kinds/types/apps-v1.d.ts";
 import type { Node, Service } from "#kube/kinds/types/core-v1.d.ts";
+import { isReady } from "#kube/kinds/readiness.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
 /** Every node builds this image at startup. */
@@ -67,18 +68,18 @@ export async function deployDemo(
   await context.progress.step(`service ${name}`, () => createIfMissing(client, services, service));
   await context.progress.step("waiting until all replicas are ready", async (report) => {
     let ready = -1;
-    const isReady = await poll(async () => {
+    const areAllReady = await poll(async () => {
       const before = ready;
       ready = (await client.get<Deployment>(deployments, namespace, name)).status?.readyReplicas ?? 0;
       if (ready !== before && ready < replicas) report(`${ready} of ${replicas} ready`);
       return ready >= replicas;
     });
-    if (isReady) return `${ready} of ${replicas} ready`;
+    if (areAllReady) return `${ready} of ${replicas} ready`;
     throw new Error(
       `only ${ready} of ${replicas} replicas became ready: see "trivet kubectl describe pods -l app=${name}"`,
     );
   });
-  const url = await findUrl(client);
+  const url = await findDemoUrl(client);
   await context.progress.step(`requesting ${url} until every replica has responded`, async () => {
     const respondingPods = new Set<string>();
     const haveAllResponded = await poll(async () => {
@@ -119,11 +120,12 @@ async function createIfMissing(client: Client, resource: ResourceName, object: K
   }
 }
 
-async function findUrl(client: Client): Promise<string> {
+export async function findDemoUrl(client: Client): Promise<string> {
   const found = await client.get<Service>(services, namespace, name);
   const list = await client.list<Node>(nodes);
   const address =
-    list.items[0]?.status?.addresses?.find((each) => each.type === "InternalIP")?.address ?? "127.0.0.1";
+    list.items.find(isReady)?.status?.addresses?.find((each) => each.type === "InternalIP")?.address ??
+    "127.0.0.1";
   return `http://${joinHostPort(address, found.spec?.ports?.[0]?.nodePort ?? 0)}/`;
 }
 

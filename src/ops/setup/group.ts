@@ -49,10 +49,10 @@ export interface PreparedGroup {
   verify?(): Promise<void>;
   /** Rejects if a file that the node reads directly is invalid. Runs even if the setting is unchanged. */
   checkFiles?: () => Promise<void>;
-  /** Set if a failed `send` changes nothing. */
+  /** Set if a failed `send` changes nothing, unless it has called `markStarted`. */
   isAtomic?: true;
   /** Writes the setting to the data directory, after the node has been created. */
   write?(): void;
   /** Sends the change to the cluster once the node is Ready. Undefined if creating the node already applies it. */
-  send?: ((difference: Difference) => Promise<unknown>) | undefined;
+  send?: ((difference: Difference, markStarted: () => void) => Promise<unknown>) | undefined;
 }

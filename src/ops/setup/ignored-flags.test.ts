@@ -46,3 +46,9 @@ test("a wrong datastore can be corrected until the first node has started", () =
   assert.deepEqual(ignoredFlagWarnings(creating, {}, right), []);
   assert.equal(ignoredFlagWarnings({ ...creating, state: "ready" }, {}, right).length, 1);
 });
+
+test("a certificate flag for the external etcd is not ignored silently", () => {
+  assert.deepEqual(ignoredFlagWarnings(existing, { "datastore-ca": "/new.pem" }), [
+    "--datastore-ca is ignored: the cluster already exists; declare the datastore in config.yaml",
+  ]);
+});

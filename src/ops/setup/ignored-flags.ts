@@ -66,5 +66,8 @@ export function ignoredFlagWarnings(
     );
   if (datastore !== undefined && !canCorrectDatastore(identity) && !equalJson(datastore, settings.datastore))
     lines.push("--datastore is ignored: an existing cluster cannot change its datastore");
+  for (const key of datastoreKeys)
+    if (key in flags && !("datastore" in flags))
+      lines.push(`--${key} is ignored: the cluster already exists; declare the datastore in config.yaml`);
   return lines;
 }

@@ -42,7 +42,7 @@ async function setUp(t: TestContext) {
     return planned.changes.flatMap(({ difference }) => difference.lines);
   }
   const put = (name: string, text: string) => writeFileSync(join(dataDir, name), text, { mode: 0o600 });
-  return { dataDir, plan, up, put, warnings };
+  return { dataDir, plan, up, put, warnings, setupContext };
 }
 
 test("every setting except timeout belongs to a group", () => {
@@ -223,4 +223,26 @@ test("an MTU must leave IPv6 pods their minimum, and can be removed", async (t) 
   assert.deepEqual(await up("mtu: 1410"), ["~ mtu: 1280 -> 1410"]);
   await up("{}");
   assert.equal(readNodeSettings(dataDir).mtu, undefined);
+});
+
+test("--etcd-api=false disables an API that a flag enabled since the last time", async (t) => {
+  const { dataDir, up } = await setUp(t);
+  await up(undefined, { "etcd-api": ["false"] });
+  const identity = readIdentity(dataDir)!;
+  writeIdentity(dataDir, { ...identity, settings: { ...identity.settings, etcdApiPort: 12379 } });
+  assert.deepEqual(await up(undefined), []);
+  assert.deepEqual(await up(undefined, { "etcd-api": ["false"] }), ["~ etcd-api: 12379 -> off"]);
+});
+
+test("an api-address that was never stored is not reverted, which would remove the current one", async (t) => {
+  const { plan, setupContext } = await setUp(t);
+  await assert.rejects(sendPlan(plan(undefined, { "api-address": ["127.0.0.9"] }), setupContext()));
+  assert.deepEqual(plan(undefined).changes, []);
+});
+
+test("a range that an earlier release stored with host bits is unchanged", async (t) => {
+  const { dataDir, up } = await setUp(t);
+  const identity = readIdentity(dataDir)!;
+  writeIdentity(dataDir, { ...identity, settings: { ...identity.settings, clusterCidr: "10.42.1.0/16" } });
+  assert.deepEqual(await up("cluster-cidr: 10.42.1.0/16"), []);
 });

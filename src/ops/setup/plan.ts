@@ -93,10 +93,12 @@ export function planSetup(
     if (prepared.checkFiles) plan.fileChecks.push(prepared.checkFiles);
     const applied = { ...desired, facts: prepared.facts };
     const difference = diffItems(name, prepared.actual ?? before.facts, prepared.facts);
+    // An unchanged entry does not undo another command, but a repeated flag does if the actual state is known.
+    const isRequested = name in input.flags && prepared.rejection === undefined;
     if (node.isJoining && group.isClusterWide) {
       warnSkipped("a joining node does not change cluster settings");
       plan.recordOnly[name] = applied;
-    } else if (difference.lines.length === 0 || equalJson(before.facts, prepared.facts))
+    } else if (difference.lines.length === 0 || (!isRequested && equalJson(before.facts, prepared.facts)))
       plan.recordOnly[name] = applied;
     else if (prepared.rejection === undefined)
       plan.changes.push({ ...prepared, name, difference, before, applied });

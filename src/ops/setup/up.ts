@@ -86,8 +86,9 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
   // A joining node learns whether WireGuard is enabled only from the join response.
   if (!isJoining && input.all.wireguard) await prepareWireGuard(context);
   await bootstrapNode(bootstrap, run);
-  if (isJoining && readIdentity(dataDir)?.settings.wireguard) await prepareWireGuard(context);
+  // Without this record, a repeated command would apply a joining node's cluster settings.
   writePlan(plan, dataDir);
+  if (isJoining && readIdentity(dataDir)?.settings.wireguard) await prepareWireGuard(context);
   const kubeconfig = await startAndSend(run, plan);
   if (!isJoining) return { kind: "up", kubeconfig };
   return run.start ? { kind: "joined", name: node.name } : { kind: "done" };

@@ -22,6 +22,7 @@ export async function setApiAddress(
   dataDir: string,
   desired: string,
   report: (line: string) => void,
+  onValidated?: () => void,
 ): Promise<void> {
   const identity = readIdentity(dataDir)!;
   const address = desired === "off" ? undefined : desired;
@@ -38,6 +39,7 @@ export async function setApiAddress(
         ...(await nodeAddressRanges(client)),
       ]);
     }
+    onValidated?.();
     await writeSetting(client, clusterSettings.apiAddress, address);
   });
   await waitUntilServed(dataDir, identity, address ?? identity.address);

@@ -15,8 +15,14 @@ const apiAddress: SettingsGroup = {
   keys: ["api-address"],
   prepare: ({ "api-address": address }, { dataDir, warn }) => ({
     facts: singleItem(address),
-    send: async () =>
-      (await import("../addresses/api-address.ts")).setApiAddress(dataDir, address ?? "off", warn),
+    isAtomic: true,
+    send: async (_, markStarted) =>
+      (await import("../addresses/api-address.ts")).setApiAddress(
+        dataDir,
+        address ?? "off",
+        warn,
+        markStarted,
+      ),
   }),
 };
 
