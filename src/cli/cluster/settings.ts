@@ -14,7 +14,7 @@ import {
   withAdminClient,
 } from "#ops/admin-client/node-access.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
-import { apiAddress } from "#ops/config/values.ts";
+import { apiAddress } from "#cluster/state/settings/values.ts";
 import { setApiAddress } from "#ops/setup/addresses/api-address.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { parsePodFailover } from "#ops/setup/pod-failover-time.ts";

@@ -3,7 +3,7 @@
  * host. A witness is a node that counts toward datastore quorum but runs no pods.
  */
 import { parseFlagValue } from "#ops/config/sources.ts";
-import { ipFamilies } from "#ops/config/values.ts";
+import { ipFamilies } from "#cluster/state/settings/values.ts";
 import { labAddNode, labUp, trivetProgram } from "#lab/cluster.ts";
 import { defaultLabDir } from "#lab/lab.ts";
 import type { HostStatus, Lab } from "#lab/lab.ts";

@@ -1,7 +1,7 @@
 /** Declares the commands that start, stop and remove the node on this host. */
 import type { Command } from "commander";
 import { datastoreKeys, settings } from "#ops/config/settings.ts";
-import { ipFamilies, podRanges } from "#ops/config/values.ts";
+import { ipFamilies, podRanges } from "#cluster/state/settings/values.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { dataDir, discardLastCopyFlag, parseVoters, podFailoverFlag, timeout } from "../shared/flags.ts";
 

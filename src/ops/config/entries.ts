@@ -3,7 +3,7 @@ import { existsSync } from "node:fs";
 import { addonNames, isBuiltInAddon } from "#kube/contracts/addons.ts";
 import { didYouMean } from "#kube/config-file/did-you-mean.ts";
 import { checked, list, map, matching, orText, record, scalar } from "#kube/config-file/shapes.ts";
-import * as value from "./values.ts";
+import * as value from "#cluster/state/settings/values.ts";
 
 const registryHost = matching(
   "a registry's HOST or HOST:PORT, as in image names",

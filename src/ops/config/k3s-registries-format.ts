@@ -8,7 +8,7 @@ import { array, dictionary, readAt, record, scalar, ShapeError } from "#kube/con
 import type { Shape } from "#kube/config-file/shapes.ts";
 import { readYaml } from "#kube/config-file/yaml-text.ts";
 import type { FieldError } from "#kube/kinds/field-error.ts";
-import { text, yesOrNo } from "./values.ts";
+import { text, yesOrNo } from "#cluster/state/settings/values.ts";
 
 interface K3sRegistries {
   /** The keys of both maps are "*", or HOST[:PORT] as in image names. */

@@ -4,13 +4,13 @@
  */
 import type { JsonObject } from "#lib/base/json.ts";
 import { podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
-import { apiServerSettings } from "./api-server-settings.ts";
+import { apiServerSettings } from "#cluster/state/settings/api-server.ts";
 import { addons, customAddons, registries, runtimes } from "./entries.ts";
-import { labels, taints } from "./labels-and-taints.ts";
+import { labels, taints } from "#cluster/state/settings/labels-and-taints.ts";
 import type { ValuesOf } from "#kube/config-file/shapes.ts";
 import { list, matching, oneOf, orEmpty, record, setting } from "#kube/config-file/shapes.ts";
 import { defaultEtcdApiPort, defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
-import * as value from "./values.ts";
+import * as value from "#cluster/state/settings/values.ts";
 
 export type Settings = ValuesOf<typeof settings>;
 export type SettingKey = keyof Settings;

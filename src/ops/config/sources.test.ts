@@ -5,7 +5,7 @@ import { parse } from "yaml";
 import { configSchema, settingKeys } from "./settings.ts";
 import type { Sources } from "./sources.ts";
 import { mergeSettings } from "./sources.ts";
-import { nodeNameOfHost } from "./values.ts";
+import { nodeNameOfHost } from "#cluster/state/settings/values.ts";
 
 const documentation = (name: string) => new URL(`../../../docs/${name}`, import.meta.url);
 

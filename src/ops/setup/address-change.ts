@@ -4,7 +4,7 @@ import { joinHostPort, splitHostPort } from "#lib/base/host-port.ts";
 import { writeIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { type PeerAddresses, parsePeerAddresses, writePeerAddresses } from "#cluster/state/peer-addresses.ts";
-import { parseNodeAddress } from "#ops/config/values.ts";
+import { parseNodeAddress } from "#cluster/state/settings/values.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { isStarted } from "#ops/service/process-control.ts";

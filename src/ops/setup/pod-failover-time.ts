@@ -2,7 +2,7 @@
 import { podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
 import type { InitialSettings } from "#cluster/state/identity.ts";
 import { readNamed } from "#kube/config-file/shapes.ts";
-import { podFailover as shape } from "#ops/config/values.ts";
+import { podFailover as shape } from "#cluster/state/settings/values.ts";
 
 const { newClusterDefault: defaultSeconds } = podFailoverSeconds;
 

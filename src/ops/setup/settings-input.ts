@@ -11,7 +11,7 @@ import type { Settings } from "#ops/config/settings.ts";
 import { defaultConfigPath } from "#ops/config/settings.ts";
 import type { SettingsInput, Sources } from "#ops/config/sources.ts";
 import { mergeSettings } from "#ops/config/sources.ts";
-import { nodeNameOfHost } from "#ops/config/values.ts";
+import { nodeNameOfHost } from "#cluster/state/settings/values.ts";
 import { defaultAddresses } from "#ops/service/host-addresses.ts";
 
 /** `flagValues` contains the settings that were passed as flags. */

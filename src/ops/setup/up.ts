@@ -12,7 +12,7 @@ import type { JoinUrl } from "#cluster/membership/chosen-token.ts";
 import { defaultTimeoutSeconds } from "#ops/config/settings.ts";
 import type { SettingsInput } from "#ops/config/sources.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
-import { apiEndpoint } from "#ops/config/values.ts";
+import { apiEndpoint } from "#cluster/state/settings/values.ts";
 import { correctDatastore } from "./datastore.ts";
 import { saveEtcdApiPort } from "./etcd-api.ts";
 import { ignoredFlagWarnings } from "./ignored-flags.ts";

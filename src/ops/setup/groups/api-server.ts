@@ -7,7 +7,7 @@ import { defaultSettings } from "#cluster/state/defaults.ts";
 import { tokenIssuer } from "#cluster/state/identity.ts";
 import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
 import { updateNodeSettings, readNodeSettings } from "#cluster/state/node-settings.ts";
-import { apiServerSettings } from "#ops/config/api-server-settings.ts";
+import { apiServerSettings } from "#cluster/state/settings/api-server.ts";
 import { singleItem } from "#ops/config/changes.ts";
 import type { SettingsGroup } from "../group.ts";
 

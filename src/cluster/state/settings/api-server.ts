@@ -2,7 +2,7 @@
  * Declares the API server settings of a control-plane node. They use the names of kube-apiserver's flags where those
  * exist.
  */
-import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
+import type { ApiServerFlags } from "../node-settings.ts";
 import type { Field } from "#kube/config-file/shapes.ts";
 import { oneOf, setting } from "#kube/config-file/shapes.ts";
 import * as value from "./values.ts";

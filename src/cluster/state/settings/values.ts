@@ -10,7 +10,7 @@ import { formatCidr, formatIp, parseCidr, parseIp } from "#kube/kinds/ip.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import { checked, list, scalar, ShapeError, parseYamlBoolean } from "#kube/config-file/shapes.ts";
 import type { Shape } from "#kube/config-file/shapes.ts";
-import { defaultEtcdApiPort, defaultPorts } from "#cluster/state/defaults.ts";
+import { defaultEtcdApiPort, defaultPorts } from "../defaults.ts";
 
 const string = { type: "string" };
 const portRange = { minimum: 1, maximum: 65_535 };

@@ -1,5 +1,5 @@
 /** Parses node labels and taints in Kubernetes' syntax, and rejects keys that Trivet or Kubernetes manages. */
-import type { NodeTaint } from "#cluster/state/node-taints.ts";
+import type { NodeTaint } from "../node-taints.ts";
 import { labelValueErrors, qualifiedNameErrors } from "#kube/kinds/names.ts";
 import type { Shape } from "#kube/config-file/shapes.ts";
 import { checked, list, map, oneOf, orText, record, scalar } from "#kube/config-file/shapes.ts";
