@@ -14,7 +14,7 @@ test(
     const lab = await TestLab.up(3);
     t.after(() => TestLab.down());
     await lab.do("stop", "n1");
-    updateNodeSettings(lab.node("n1").dataDir, { apiServer: { "audit-log-path": "-" } });
+    updateNodeSettings(lab.node("n1").dataDir, { "audit-log-path": "-" });
     await lab.do("start", "n1");
     await waitFor("n1 to serve", async () => (await lab.kubectl.run(["get", "--raw", "/readyz"])).code === 0);
     const names = Array.from({ length: 600 }, (_, index) => `secret-${index}`);

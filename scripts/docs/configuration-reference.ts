@@ -14,42 +14,36 @@ interface Schema {
   items?: Schema;
 }
 
-/** Each heading, by the first key below it. The table of settings is ordered by topic. */
-const headings: Partial<Record<SettingKey, string>> = {
-  name: "Node",
-  join: "Joining",
-  "ip-families": "Networking",
-  voters: "Cluster",
-  "backup-schedule": "Backups",
-  "authentication-config": "API server",
-  datastore: "External etcd",
-};
-
 const header = ["Key", "Value", "Description"];
 const typeNames: Record<string, string> = { object: "map", array: "list" };
 
 export function configurationReference(): string {
-  let heading = "";
-  const sections = Map.groupBy(settingKeys, (key) => (heading = headings[key] ?? heading));
+  const sections = Map.groupBy(settingKeys, (key) => settings[key].heading);
   return generatedPage("Configuration keys", [
     `This page lists every key of ${code(defaultConfigPath)}. All keys are optional. Each key (\`api-port\`) is also a\n` +
       "flag of `trivet up` (`--api-port`) and an environment variable (`TRIVET_API_PORT`).",
-    "[Configuration](../install/configuration.md) explains how to apply the file, and which keys can change later.\n" +
+    "[Configuration](../install/configuration.md) explains how to apply the file, and what the last two columns mean.\n" +
       "Editors can validate the file with the [JSON schema](../config.schema.json).",
     ...[...sections].flatMap(([name, keys]) => [
       `## ${name}`,
-      table(header, keys.map(row)),
+      table([...header, "Scope", "Takes effect"], keys.map(row)),
       ...keys.flatMap(entryFields),
     ]),
   ]);
 }
 
 function row(key: SettingKey): string[] {
-  const { argument, description, shape } = settings[key];
+  const { argument, description, shape, scope, takesEffect, isKept } = settings[key];
   const schema = shape.schema as Schema;
   const names = schema.propertyNames?.enum ? `. Names: ${valueOf(schema.propertyNames)}` : "";
   const isScalar = !shape.isCollection && !schema.enum && schema.type !== "boolean";
-  return [code(key), isScalar ? argument.slice(1, -1) : valueOf(schema), prose(description) + names];
+  return [
+    code(key),
+    isScalar ? argument.slice(1, -1) : valueOf(schema),
+    prose(description) + names,
+    scope,
+    takesEffect + (isKept ? "; kept when removed" : ""),
+  ];
 }
 
 /** Describes the entries of a map or list, if they have fields. */

@@ -2,6 +2,7 @@
 import { createProgram } from "#cli/program.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
 import { withAddonTable } from "./addon-table.ts";
+import { configSchema } from "#ops/config/settings.ts";
 import { cliReference } from "./cli-reference.ts";
 import { withClusterSettingsTable } from "./cluster-settings-table.ts";
 import { configurationReference } from "./configuration-reference.ts";
@@ -23,6 +24,7 @@ export async function stalePages(
   return [
     { path: "docs/reference/cli.md", markdown: cliReference(program) },
     { path: "docs/reference/configuration.md", markdown: configurationReference() },
+    { path: "docs/config.schema.json", markdown: `${JSON.stringify(configSchema(), undefined, 2)}\n` },
     { path: "docs/reference/metrics.md", markdown: metricsReference(await metricCatalog()) },
     { path: addons, markdown: withAddonTable(read(addons)) },
     { path: configMaps, markdown: withClusterSettingsTable(read(configMaps)) },

@@ -7,9 +7,8 @@ import { mkdirSync } from "node:fs";
 import { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import type { ServeOptions } from "#cli/shared/context.ts";
-import { datastoreSetting } from "#ops/setup/datastore.ts";
-import { etcdSetting, saveEtcdApiPort } from "#ops/setup/etcd-api.ts";
-import { initialSettings } from "#ops/setup/pod-failover-time.ts";
+import { saveEtcdApiPort } from "#ops/setup/datastore.ts";
+import { initialSettings, newClusterSettings } from "#ops/setup/new-cluster.ts";
 import {
   findNode,
   removePidFile,
@@ -25,14 +24,13 @@ import { createCluster } from "#cluster/membership/join.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { hostname } from "node:os";
-import { chooseRanges, inPrimaryFamily } from "#cluster/state/ranges.ts";
-import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
+import { inPrimaryFamily } from "#cluster/state/ranges.ts";
 import { Lifecycle } from "#lib/async/lifecycle.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { collectWhenIdle } from "#lib/host/idle-collection.ts";
 import { bypassProxyForCluster } from "#lib/http/proxy-rules.ts";
 import { createLogger } from "#lib/host/logger.ts";
-import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
+import { defaultPorts } from "#cluster/state/defaults.ts";
 import type { NodeContext } from "./components/context.ts";
 import { AddressWatcher } from "#ops/setup/address-watcher.ts";
 import { resolveStartupAddress, withSecondAddress } from "#ops/setup/node-address.ts";
@@ -41,7 +39,7 @@ export async function serve(options: ServeOptions): Promise<void> {
   const components = options.components.join(",");
   if (components !== "all" && components !== "api")
     throw new Error(`--components takes "all" or "api", not "${components}"`);
-  if (components === "api" && options.podFailover !== undefined)
+  if (components === "api" && options.settings["pod-failover"] !== undefined)
     throw new Error("--pod-failover needs the controllers, which --components api does not run");
   requireNotSuperseded(options.dataDir);
   const storedIdentity = readIdentity(options.dataDir);
@@ -56,12 +54,12 @@ export async function serve(options: ServeOptions): Promise<void> {
   const logger = createLogger("node");
   const found =
     storedIdentity === undefined
-      ? await createFirstNode(options, components)
+      ? await createFirstNode(options, components === "api")
       : await resolveStartupAddress(options.dataDir, storedIdentity, logger);
   const identity = saveEtcdApiPort(
     options.dataDir,
     withSecondAddress(options.dataDir, found),
-    options.etcdApi,
+    options.settings["etcd-api"],
   );
   // This signal requests certificate renewal. It must not terminate the process before its handlers are installed.
   process.on(renewalSignal, () => undefined);
@@ -135,32 +133,15 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
 }
 
 /** Creates the first node of a new cluster in a data directory that has no node. */
-async function createFirstNode(options: ServeOptions, components: string): Promise<NodeIdentity> {
-  const apiOnly = components === "api";
+function createFirstNode({ dataDir, port, settings }: ServeOptions, apiOnly: boolean): Promise<NodeIdentity> {
+  const { name = hostname().toLowerCase(), address, "failure-domain": failureDomain = "" } = settings;
   const found = apiOnly ? { address: "127.0.0.1" } : defaultAddresses();
-  const addresses =
-    options.address === undefined
-      ? found
-      : { address: canonicalAddress(options.address), addressGiven: true };
-  const ranges = chooseRanges(options.ranges ?? {}, addresses.address);
-  return createCluster(
-    {
-      dataDir: options.dataDir,
-      name: (options.name ?? hostname()).toLowerCase(),
-      ...(apiOnly ? addresses : inPrimaryFamily(addresses, ranges)),
-      failureDomain: options.failureDomain ?? "",
-      ports: apiOnly ? { api: options.port ?? defaultPorts.api, peer: 0, agent: 0 } : defaultPorts,
-    },
-    {
-      ...defaultSettings,
-      ...(options.voters === undefined ? {} : { voters: options.voters }),
-      ...(options.wireguard && !apiOnly && { wireguard: true }),
-      ...etcdSetting(options.etcdApi),
-      ...datastoreSetting(options.external ?? {}),
-      ...ranges,
-    },
-    apiOnly ? undefined : initialSettings(options.podFailover),
-  );
+  const addresses = address === undefined ? found : { address, addressGiven: true };
+  const node = { dataDir, name, failureDomain, ports: defaultPorts, ...addresses };
+  const cluster = newClusterSettings(apiOnly ? { ...settings, wireguard: false } : settings, node.address);
+  return apiOnly
+    ? createCluster({ ...node, ports: { api: port ?? defaultPorts.api, peer: 0, agent: 0 } }, cluster)
+    : createCluster(inPrimaryFamily(node, cluster), cluster, initialSettings(settings["pod-failover"]));
 }
 
 function waitForStopSignal(): Promise<string> {

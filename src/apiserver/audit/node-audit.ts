@@ -15,7 +15,7 @@ import type { Logger } from "#lib/base/ports.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { json, requireAdministrator } from "#cluster/state/management-route.ts";
-import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
+import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import type { ConfigReloader, ReloaderOptions } from "#kube/config-file/reloader.ts";
 
 /** `registry` is not called until the first request arrives. */
@@ -25,11 +25,11 @@ export function startNodeAudit(
     flags,
     reloader,
     onEvent,
-  }: { flags: ApiServerFlags; reloader: ConfigReloader } & Pick<ReloaderOptions, "onEvent">,
+  }: { flags: NodeSettings; reloader: ConfigReloader } & Pick<ReloaderOptions, "onEvent">,
   registry: () => ResourceRegistry,
   logger: Logger,
 ): Promise<Audit> {
-  const { "audit-webhook-config-file": kubeconfig, "audit-webhook-mode": mode = "batch" } = flags;
+  const { "audit-webhook-config-file": kubeconfig, "audit-webhook-mode": mode } = flags;
   const settings = {
     policyFile: flags["audit-policy-file"],
     logPath: flags["audit-log-path"],

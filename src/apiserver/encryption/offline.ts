@@ -20,7 +20,7 @@ export async function withDecrypt<T>(
   { keys, clock }: { keys: DataKeys; clock: Clock },
   use: (decrypt: Decrypt) => Promise<T>,
 ): Promise<T> {
-  const path = readNodeSettings(dataDir).apiServer?.["encryption-provider-config"];
+  const path = readNodeSettings(dataDir)["encryption-provider-config"];
   const providers = path
     ? await (await import("./configured/providers.ts")).openProviders(readConfigFile(path), clock)
     : undefined;
@@ -35,7 +35,7 @@ export async function withDecrypt<T>(
 /** Returns the data keys that a stopped node last saved, or no keys if its node key is unavailable. */
 export function keysOnDisk(dataDir: string): DataKeys {
   try {
-    return new KeyFiles(dataDir, readNodeSettings(dataDir).apiServer?.["encryption-key-file"]).open();
+    return new KeyFiles(dataDir, readNodeSettings(dataDir)["encryption-key-file"]).open();
   } catch (error) {
     if (error instanceof ConfigFileError) return {};
     throw error;

@@ -13,20 +13,18 @@ import {
   requireServingNode,
   withAdminClient,
 } from "#ops/admin-client/node-access.ts";
-import { parseFlagValue } from "#ops/config/sources.ts";
-import { apiAddress } from "#cluster/state/settings/values.ts";
+import { parseSetting } from "#ops/config/sources.ts";
 import { setApiAddress } from "#ops/setup/addresses/api-address.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { parsePodFailover } from "#ops/setup/pod-failover-time.ts";
 import { readStatus } from "#ops/status/node-status.ts";
-import { parseVoters } from "../shared/flags.ts";
 
 export async function podFailoverCommand(
   context: CommandContext,
   duration: string | undefined,
   { dataDir }: { dataDir: string },
 ): Promise<void> {
-  const desired = duration === undefined ? undefined : parsePodFailover(duration);
+  const time = parseSetting("pod-failover", duration ?? "off");
+  const desired = time === "off" ? undefined : time;
   requireControlPlane(dataDir);
   requireRunningNode(dataDir);
   await withAdminClient(dataDir, async (client) => {
@@ -54,7 +52,7 @@ export async function votersCommand(
   flags: { dataDir: string },
 ): Promise<void> {
   if (count !== undefined)
-    await callManagement(flags.dataDir, "POST", "voters", { voters: parseVoters(count) });
+    await callManagement(flags.dataDir, "POST", "voters", { voters: parseSetting("voters", count) });
   const { members, voterTarget } = (await readStatus(flags.dataDir)).highAvailability;
   const current = members.filter((each) => each.role === "voter").length;
   context.print(
@@ -71,7 +69,7 @@ export async function apiAddressCommand(
   argument: string | undefined,
   { dataDir }: { dataDir: string },
 ): Promise<void> {
-  const desired = argument === undefined ? undefined : parseFlagValue(apiAddress, "api-address", [argument]);
+  const desired = argument === undefined ? undefined : parseSetting("api-address", argument);
   const { ports } = await requireServingNode(dataDir);
   if (desired !== undefined) await setApiAddress(dataDir, desired, (line) => context.progress.line(line));
   const address = await withAdminClient(dataDir, (client) => readSetting(client, clusterSettings.apiAddress));

@@ -2,12 +2,10 @@
  * Implements `trivet lab up` and `lab add-node`, and formats `lab status`. The lab is a multi-node test cluster on one
  * host. A witness is a node that counts toward datastore quorum but runs no pods.
  */
-import { parseFlagValue } from "#ops/config/sources.ts";
-import { ipFamilies } from "#cluster/state/settings/values.ts";
+import { parseSetting } from "#ops/config/sources.ts";
 import { labAddNode, labUp, trivetProgram } from "#lab/cluster.ts";
 import { defaultLabDir } from "#lab/lab.ts";
 import type { HostStatus, Lab } from "#lab/lab.ts";
-import { parsePodFailover } from "#ops/setup/pod-failover-time.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { trivetCommand } from "../shared/hints.ts";
 import { table } from "../shared/output.ts";
@@ -31,8 +29,8 @@ export async function labUpCommand(
   flags: UpFlags,
 ): Promise<void> {
   if (flags.podFailover !== undefined)
-    serveOptions.push("--pod-failover", String(parsePodFailover(flags.podFailover) ?? "off"));
-  const families = flags.ipFamilies && parseFlagValue(ipFamilies, "--ip-families", [flags.ipFamilies]);
+    serveOptions.push("--pod-failover", String(parseSetting("pod-failover", flags.podFailover)));
+  const families = flags.ipFamilies && parseSetting("ip-families", flags.ipFamilies);
   if (families) serveOptions.push("--ip-families", families.join());
   const { prepareHost } = await import("#ops/setup/start.ts");
   await prepareHost(context, defaultLabDir);

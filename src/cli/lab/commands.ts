@@ -8,7 +8,7 @@ import {
   durationParser,
   formatOption,
   hiddenAlias,
-  podFailoverFlag,
+  newClusterOption,
   timeout,
 } from "../shared/flags.ts";
 
@@ -32,7 +32,7 @@ function addLifecycleCommands(lab: Command, context: CommandContext): void {
     .option("--workers <count>", "number of workers", (text) => parseCount(text, "--workers", 0), 0)
     .option("--witnesses <count>", "number of witnesses", (text) => parseCount(text, "--witnesses", 0), 0)
     .addOption(timeout("how long to wait for each node"))
-    .option(...podFailoverFlag)
+    .addOption(newClusterOption("pod-failover"))
     .addOption(
       durationOption("--delay", 'network latency between nodes; any value, even 0ms, enables "lab delay"', {
         unit: "ms",

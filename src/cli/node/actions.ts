@@ -83,7 +83,7 @@ export async function restartCommand(
 ): Promise<void> {
   requireRoot("restart");
   parseAddressFlags(flags);
-  await checkApiServerFiles(readNodeSettings(flags.dataDir).apiServer ?? {});
+  await checkApiServerFiles(readNodeSettings(flags.dataDir));
   await stopProcess(context, flags);
   await startCommand(context, flags);
 }

@@ -1,9 +1,14 @@
 /** Declares the commands that start, stop and remove the node on this host. */
 import type { Command } from "commander";
 import { datastoreKeys, settings } from "#ops/config/settings.ts";
-import { ipFamilies, podRanges } from "#cluster/state/settings/values.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { dataDir, discardLastCopyFlag, parseVoters, podFailoverFlag, timeout } from "../shared/flags.ts";
+import {
+  dataDir,
+  discardLastCopyFlag,
+  newClusterOption,
+  settingsFromFlags,
+  timeout,
+} from "../shared/flags.ts";
 
 export function addNodeCommands(program: Command, context: CommandContext): void {
   dataDir(program.command("start").description("start the node in the background and wait until it is Ready"))
@@ -47,44 +52,29 @@ export function addNodeCommands(program: Command, context: CommandContext): void
  */
 function addServeCommand(program: Command, context: CommandContext): void {
   const serve = dataDir(program.command("serve").description("run the node in the foreground"));
-  for (const key of [...datastoreKeys, "etcd-api", "ip-families", "cluster-cidr"] as const)
-    serve.option(`--${key} ${settings[key].argument}`, settings[key].description);
+  const nodeKeys = ["name", "address", "failure-domain"] as const;
+  const networkKeys = ["ip-families", "cluster-cidr", "service-cidr", "wireguard"] as const;
+  for (const key of [...nodeKeys, ...networkKeys, "voters", "pod-failover", ...datastoreKeys] as const)
+    serve.addOption(newClusterOption(key));
   serve
+    .option(`--etcd-api ${settings["etcd-api"].argument}`, settings["etcd-api"].description)
     .option(
       "--components <list>",
       'components to run: "all", or "api" for only the API server and datastore',
       "all",
     )
     .option("--port <port>", "with --components api: port of the API server, or 0 for any free port")
-    .option("--service-cidr <cidrs>", "for a new cluster: Service address ranges")
-    .option("--name <name>", "for a new cluster: name of this node")
-    .option("--address <ip>", "for a new cluster: address of this node")
-    .option("--failure-domain <name>", "for a new cluster: failure domain of this node")
-    .option("--voters <count>", "for a new cluster: number of datastore voters", "3")
-    .option(...podFailoverFlag)
-    .option("--wireguard", "for a new cluster: encrypt all traffic between nodes")
     .option("--no-create", "fail if the data directory has no node, instead of creating a cluster")
-    .action(async (flags) => {
-      const { parseFlagValue } = await import("#ops/config/sources.ts");
+    .action(async ({ serviceCidr, ...flags }) => {
+      const { mergeSettings } = await import("#ops/config/sources.ts");
+      const { all } = mergeSettings({ flags: settingsFromFlags(flags), environment: {}, directory: "." });
       await context.serve({
         dataDir: flags.dataDir,
         create: flags.create,
         components: String(flags.components).split(","),
-        ...(flags.name === undefined ? {} : { name: flags.name }),
-        ...(flags.address === undefined ? {} : { address: flags.address }),
-        ...(flags.failureDomain === undefined ? {} : { failureDomain: flags.failureDomain }),
-        voters: parseVoters(flags.voters),
-        ...(flags.etcdApi === undefined ? {} : { etcdApi: flags.etcdApi }),
-        podFailover: flags.podFailover,
-        wireguard: flags.wireguard,
-        external: flags,
         ...(flags.port === undefined ? {} : { port: Number(flags.port) }),
-        ranges: {
-          "ip-families": flags.ipFamilies && parseFlagValue(ipFamilies, "--ip-families", [flags.ipFamilies]),
-          "cluster-cidr":
-            flags.clusterCidr && parseFlagValue(podRanges, "--cluster-cidr", [flags.clusterCidr]),
-          "service-cidr": flags.serviceCidr,
-        },
+        // Unlike `up`, this command accepts a Service range of any size.
+        settings: { ...all, "service-cidr": serviceCidr },
       });
     });
 }

@@ -1,7 +1,7 @@
 /** Declares the commands that set up a node: `up`, `join`, `demo`, `config` and `token`. */
 import type { Command } from "commander";
 import { Argument } from "commander";
-import { identityKeys, settingKeys } from "#ops/config/settings.ts";
+import { identityKeys, settingKeys, settings } from "#ops/config/settings.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { ignoredJoinFlags, loopbackFlag } from "../microk8s/flags.ts";
 import { dataDir, formatOption, settingFlags, timeout } from "../shared/flags.ts";
@@ -18,20 +18,6 @@ const joinKeys = [
   "timeout",
 ] as const;
 const noStart = ["--no-start", "prepare the node without starting it"] as const;
-
-/** The sections of `up --help`. A flag goes under the first match, or under "Options:". */
-const upSections: [heading: string, flag: RegExp][] = [
-  [
-    "Node:",
-    /^(name|role|(second-)?address|failure-domain|\w+-port|labels|taints|registries(-file)?|runtimes|kubelet-config)$/,
-  ],
-  ["Joining:", /^join$|token-file$/],
-  ["Networking:", /^(ip-|cni|mtu|service-proxy|wireguard|api-address|load-balancer|localhost)|-cidr$/],
-  ["Cluster:", /^(voters|pod-failover|undo-history|volume-trash|release-source)$|addons$/],
-  ["Backups:", /^backup-/],
-  ["API server:", /^(tls-|auth|audit-|encryption-|priority-)|-token-/],
-  ["etcd:", /^(etcd-|datastore)/],
-];
 
 export function addSetupCommands(program: Command, context: CommandContext): void {
   const up = settingFlags(dataDir(program.command("up")), settingKeys)
@@ -91,8 +77,8 @@ export function addSetupCommands(program: Command, context: CommandContext): voi
 
 /** Groups the flags, and puts each description below its flag, because some names are too long for two columns. */
 function formatUpHelp(up: Command): void {
-  for (const option of up.options)
-    option.helpGroup(upSections.find(([, flag]) => flag.test(option.name()))?.[0] ?? "Options:");
+  for (const key of settingKeys)
+    up.options.find((option) => option.name() === key)?.helpGroup(`${settings[key].heading}:`);
   const indent = " ".repeat(6);
   up.configureHelp({
     formatItem(term, _termWidth, description, help) {

@@ -3,8 +3,7 @@
  */
 import type { AddonChecks } from "#addons/readiness/obstacles.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
-import type { RangeOptions } from "#cluster/state/ranges.ts";
-import type { DatastoreFlags } from "#ops/setup/datastore.ts";
+import type { Settings } from "#ops/config/settings.ts";
 
 export interface ServeOptions {
   dataDir: string;
@@ -14,24 +13,10 @@ export interface ServeOptions {
    * the datastore.
    */
   port?: number;
-  /** The address ranges of a new cluster. */
-  ranges?: RangeOptions;
-  /** Serves an etcd-compatible API for the datastore. The value is a port, or true for the default port. */
-  etcdApi?: string | true;
-  external?: DatastoreFlags;
   /** If false, a data directory without a node is an error. */
   create?: boolean;
-  /**
-   * This field and the following ones apply only if the data directory has no node, so that `serve` creates a cluster.
-   */
-  name?: string;
-  address?: string;
-  failureDomain?: string;
-  /** Defaults to 3. */
-  voters?: number;
-  /** The unparsed value of `--pod-failover`: the time from a node's failure until its pods run elsewhere. */
-  podFailover?: string;
-  wireguard?: boolean | undefined;
+  /** Except for `etcd-api`, these apply only if the data directory has no node, so that `serve` creates a cluster. */
+  settings: Settings;
 }
 
 export interface CommandContext extends OperationContext, AddonChecks {

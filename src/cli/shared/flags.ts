@@ -4,7 +4,6 @@ import type { Command } from "commander";
 import { InvalidArgumentError, Option } from "commander";
 import { parseDurationIn } from "#lib/base/duration.ts";
 import { defaultDataDir } from "#lib/host/paths.ts";
-import { podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { identityKeys, defaultConfigPath, settingKeys, settings } from "#ops/config/settings.ts";
 import type { SettingKey } from "#ops/config/settings.ts";
@@ -84,10 +83,10 @@ export function durationParser(name: string, { unit = "s", min = 0, max = Infini
   };
 }
 
-export const podFailoverFlag = [
-  "--pod-failover <duration>",
-  `for a new cluster: how soon the pods of a failed node are replaced, or "off" for Kubernetes' 5 minutes (default: ${podFailoverSeconds.newClusterDefault}s)`,
-] as const;
+/** Returns the flag of a setting, for a command that applies it only when it creates a cluster. */
+export function newClusterOption(key: SettingKey): Option {
+  return new Option(`--${key} ${settings[key].argument}`, `for a new cluster: ${settings[key].description}`);
+}
 
 export const discardLastCopyFlag = [
   "--discard-last-copy",
@@ -102,13 +101,6 @@ export function lastCopyGuard({ progress }: CommandContext, flags: LastCopyFlags
   const policy = { mayDiscard: flags.discardLastCopy === true, warn: (text: string) => progress.line(text) };
   return async (directory, node) =>
     (await import("#storage/replication/admin/last-copies.ts")).guardLastCopies(directory, node, policy);
-}
-
-export function parseVoters(text: string): number {
-  const voters = Number(text);
-  if (voters !== 3 && voters !== 5 && voters !== 7)
-    throw new Error(`the number of voters must be 3, 5 or 7, not "${text}"`);
-  return voters;
 }
 
 /** Parses a revision ("12345") or any time that `Date.parse` accepts ("2026-11-23T20:15:00Z"). */

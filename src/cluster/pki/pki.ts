@@ -126,7 +126,7 @@ export function apiServerHosts(identity: NodeIdentity): string[] {
 
 /** Returns the SANs that the administrator added: tls-sans and the cluster's API address. */
 export function extraApiSans(dataDir: string): string[] {
-  return readNodeSettings(dataDir).tlsSans.concat(readApiServers(dataDir).address ?? []);
+  return readNodeSettings(dataDir)["tls-sans"].concat(readApiServers(dataDir).address ?? []);
 }
 
 /**

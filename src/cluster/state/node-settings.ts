@@ -6,32 +6,21 @@
 import { join } from "node:path";
 import * as v from "valibot";
 import { FatalError } from "#lib/base/errors.ts";
-import { validate } from "#lib/base/validate.ts";
+import { InvalidDataError, validate } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
-import { nodeTaintSchema } from "./node-taints.ts";
+import type { JsonObject } from "#lib/base/json.ts";
+import { hasParsedType, type ValuesOf } from "#kube/config-file/shapes.ts";
+import { apiServerSettings } from "./settings/api-server.ts";
+import { nodeSettings } from "./settings/node.ts";
 
-const apiServerFlagsSchema = v.object({
-  "authentication-config": v.exactOptional(v.string()),
-  "authentication-token-webhook-config-file": v.exactOptional(v.string()),
-  "authentication-token-webhook-version": v.exactOptional(v.picklist(["v1", "v1beta1"])),
-  /** The TTL in seconds. */
-  "authentication-token-webhook-cache-ttl": v.exactOptional(v.number()),
-  "enable-bootstrap-token-auth": v.exactOptional(v.boolean()),
-  "service-account-extend-token-expiration": v.exactOptional(v.boolean()),
-  "authorization-config": v.exactOptional(v.string()),
-
-  "audit-policy-file": v.exactOptional(v.string()),
-  "audit-log-path": v.exactOptional(v.string()),
-  "audit-log-maxage": v.exactOptional(v.number()),
-  "audit-log-maxbackup": v.exactOptional(v.number()),
-  "audit-log-maxsize": v.exactOptional(v.number()),
-  "audit-webhook-config-file": v.exactOptional(v.string()),
-  "audit-webhook-mode": v.exactOptional(v.picklist(["batch", "blocking", "blocking-strict"])),
-
-  "encryption-provider-config": v.exactOptional(v.string()),
-  "encryption-key-file": v.exactOptional(v.string()),
-});
-export type ApiServerFlags = v.InferOutput<typeof apiServerFlagsSchema>;
+type Declared = typeof nodeSettings;
+type Values = ValuesOf<Declared>;
+/** A setting with a default always has a value. */
+export type NodeSettings = Values & {
+  [Key in keyof Declared as Declared[Key] extends { default: unknown } ? Key : never]: NonNullable<
+    Values[Key]
+  >;
+} & { registryLogins: Stored["registryLogins"] };
 
 const registryLoginSchema = v.object({
   /** containerd sends the credentials only to this host. */
@@ -42,41 +31,31 @@ const registryLoginSchema = v.object({
 });
 export type RegistryLogin = v.InferOutput<typeof registryLoginSchema>;
 
-const runtimeSchema = v.object({
-  program: v.exactOptional(v.string()),
-  type: v.exactOptional(v.string()),
-  options: v.exactOptional(v.record(v.string(), v.string())),
-});
-
-const nodeSettingsSchema = v.object({
-  labels: v.record(v.string(), v.string()),
-  taints: v.array(nodeTaintSchema),
-  tlsSans: v.array(v.string()),
-  /** The endpoint at which nodes on other networks reach this node. It is read only at startup. */
-  wireguardEndpoint: v.optional(v.string()),
+const storedSchema = v.looseObject({
   /** Credentials for each registry and its mirrors, keyed by the registry in the image name. */
   registryLogins: v.record(v.string(), v.array(registryLoginSchema)),
-  /** Runtimes by RuntimeClass handler. They are read only at startup. */
-  runtimes: v.exactOptional(v.record(v.string(), runtimeSchema)),
-  /** This field and the following ones are read only at startup. */
-  secondAddress: v.optional(v.string()),
-  mtu: v.optional(v.number()),
-  localhostNodePorts: v.optional(v.boolean()),
-  kubeletConfig: v.optional(v.string()),
-  apiServer: v.exactOptional(apiServerFlagsSchema),
+  apiServer: v.looseObject({}),
 });
-export type NodeSettings = v.InferOutput<typeof nodeSettingsSchema>;
+type Stored = v.InferOutput<typeof storedSchema>;
 
 export function readNodeSettings(dataDir: string): NodeSettings {
-  const path = settingsPath(dataDir);
-  const text = readIfExists(path) ?? "{}";
-  try {
-    const defaults = { labels: {}, taints: [], tlsSans: [], registryLogins: {} };
-    return validate(nodeSettingsSchema, { ...defaults, ...JSON.parse(text) }, path);
-  } catch (cause) {
-    const remedy = 'remove it and applied-config.json in the same directory, then run "trivet up"';
-    throw new FatalError("badDataDir", `${path} is corrupt: ${remedy}`, { cause });
+  const stored = readStored(dataDir);
+  const values = Object.entries(nodeSettings).map(([key, setting]) => {
+    const [parent, field] = locate(stored, key);
+    return [key, parent[field] ?? setting.default];
+  });
+  return { ...Object.fromEntries(values), registryLogins: stored.registryLogins };
+}
+
+/** An undefined value restores the default. The fields of other releases are preserved. */
+export function updateNodeSettings(dataDir: string, change: Partial<NodeSettings>): void {
+  const stored = readStored(dataDir);
+  for (const [key, value] of Object.entries(change)) {
+    const [parent, field] = locate(stored, key);
+    parent[field] = value;
   }
+  validateTypes(stored);
+  writeFileAtomicSync(settingsPath(dataDir), `${JSON.stringify(stored, undefined, 2)}\n`);
 }
 
 /** containerd's name for the entry that applies to every registry without an entry of its own. */
@@ -105,9 +84,32 @@ export function readRegistryLogins(dataDir: string, registry: string): RegistryL
   return [...own, ...ofAliases.map((login) => ({ ...login, serverAddress }))];
 }
 
-export function updateNodeSettings(dataDir: string, change: Partial<NodeSettings>): void {
-  const changed = { ...readNodeSettings(dataDir), ...change };
-  writeFileAtomicSync(settingsPath(dataDir), `${JSON.stringify(changed, undefined, 2)}\n`);
+function readStored(dataDir: string): Stored {
+  const path = settingsPath(dataDir);
+  const text = readIfExists(path) ?? "{}";
+  try {
+    const stored = validate(storedSchema, { registryLogins: {}, apiServer: {}, ...JSON.parse(text) }, path);
+    validateTypes(stored);
+    return stored;
+  } catch (cause) {
+    const remedy = 'remove it and applied-config.json in the same directory, then run "trivet up"';
+    throw new FatalError("badDataDir", `${path} is corrupt: ${remedy}`, { cause });
+  }
+}
+
+/** The file has the API server's settings under their own names in `apiServer`, and the others in camel case. */
+function locate(stored: Stored, key: string): [parent: JsonObject, field: string] {
+  if (key in apiServerSettings) return [stored.apiServer, key];
+  return [stored, key.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase())];
+}
+
+/** Limits are not checked, because the node must start with any value that another release accepted. */
+function validateTypes(stored: Stored): void {
+  for (const [key, { shape }] of Object.entries(nodeSettings)) {
+    const [parent, field] = locate(stored, key);
+    if (!hasParsedType(shape.schema, parent[field]))
+      throw new InvalidDataError(`${field} has the wrong type`);
+  }
 }
 
 function settingsPath(dataDir: string): string {

@@ -47,15 +47,6 @@ export class ShapeError extends Error {
   }
 }
 
-/** `argument` is the placeholder for the flag's value in help output. */
-export function setting<T>(
-  argument: string,
-  shape: Shape<T>,
-  description: string,
-): Field<T> & { argument: string } {
-  return { argument, shape, description };
-}
-
 /** Parses a value. If it is invalid, throws an error that begins with the setting's name, as returned by `nameOf`. */
 export function readNamed<T>(
   shape: Shape<T>,
@@ -234,6 +225,18 @@ export function orText<T>(shape: Shape<T>, expand: (text: string) => JsonObject)
 export function orEmpty(schema: JsonObject): JsonObject {
   if (Array.isArray(schema["enum"])) return { ...schema, enum: [...schema["enum"], null] };
   return { ...schema, type: [schema["type"], "null"].flat() };
+}
+
+/** Checks a parsed value against its schema's first type; the others are shorthands. Absent and unknown fields pass. */
+export function hasParsedType(schema: unknown, value: unknown): boolean {
+  if (!isObject(schema) || value === undefined) return true;
+  const { enum: choices, items, properties, additionalProperties } = schema;
+  const [type] = [schema["type"]].flat();
+  if (Array.isArray(choices)) return choices.includes(value);
+  if (type === "array") return Array.isArray(value) && value.every((each) => hasParsedType(items, each));
+  if (type !== "object") return type === "integer" ? Number.isInteger(value) : typeof value === type;
+  const schemaOf = (key: string): unknown => (isObject(properties) ? properties[key] : additionalProperties);
+  return isObject(value) && Object.entries(value).every(([key, each]) => hasParsedType(schemaOf(key), each));
 }
 
 function splitCommas(text: string): string[] {

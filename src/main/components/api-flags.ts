@@ -14,14 +14,14 @@ import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Client } from "#kube/client/types.ts";
-import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
+import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { encryptionFormat } from "#datastore/store/format.ts";
 import type { ControlPlaneContext, NodeContext } from "./context.ts";
 
 export interface ApiFiles {
-  flags: ApiServerFlags;
+  flags: NodeSettings;
   reloader: ConfigReloader;
   /** Records an Event on the Node. */
   onEvent: ReloaderOptions["onEvent"];
@@ -41,7 +41,7 @@ export function createApiFiles(
     recorder?.event({ apiVersion: "v1", kind: "Node", name: node, uid: node }, type, reason, message);
   };
   const reloader = new ConfigReloader({ clock, logger, node, onEvent });
-  return { flags: readNodeSettings(dataDir).apiServer ?? {}, reloader, onEvent };
+  return { flags: readNodeSettings(dataDir), reloader, onEvent };
 }
 
 /** The flags have kube-apiserver's defaults. If none is set, the authentication code is not loaded. */
@@ -52,8 +52,8 @@ export async function startNodeAuthentication(
 ): Promise<ConfiguredAuth | undefined> {
   const {
     "authentication-token-webhook-config-file": kubeconfig,
-    "authentication-token-webhook-version": version = "v1beta1",
-    "authentication-token-webhook-cache-ttl": cacheSeconds = 120,
+    "authentication-token-webhook-version": version,
+    "authentication-token-webhook-cache-ttl": cacheSeconds,
   } = flags;
   const settings = {
     authenticationFile: flags["authentication-config"],

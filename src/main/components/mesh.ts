@@ -15,7 +15,7 @@ import type { NodeContext } from "./context.ts";
 export async function startNodeMesh({ dataDir, identity, lifecycle, logger }: NodeContext): Promise<Mesh> {
   const { name, role, address, secondAddress, settings, endpoints } = identity;
   if (role === "control-plane") await ensureNodePki(dataDir, identity, clock.nowMs());
-  const { wireguardEndpoint: endpoint, mtu } = readNodeSettings(dataDir);
+  const { "wireguard-endpoint": endpoint, mtu } = readNodeSettings(dataDir);
   const mesh = await startMesh({
     dataDir,
     self: { name, role, addresses: [address].concat(secondAddress ?? []), ...(endpoint && { endpoint }) },

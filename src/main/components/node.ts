@@ -200,7 +200,7 @@ function startKubelet(
     clusterDomain: settings.clusterDomain,
     onSandboxProbe: (problem) => recordSandboxState(node, problem === undefined ? undefined : { problem }),
     fencing: node.fencing,
-    settingsFile: readNodeSettings(paths.dataDir).kubeletConfig,
+    settingsFile: readNodeSettings(paths.dataDir)["kubelet-config"],
     shutdown: {
       prepare: node.beforeShutdown,
       systemd: unit ? { unit, restart: () => process.kill(process.pid, "SIGTERM") } : undefined,
@@ -251,7 +251,7 @@ function startStorage({
 async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: MovableDns): Promise<PodNetwork> {
   const { identity, paths, containerd, client, dnsServiceIP, metrics, logger } = node;
   const { settings } = identity;
-  const { localhostNodePorts, mtu } = readNodeSettings(paths.dataDir);
+  const { "localhost-node-ports": localhostNodePorts, mtu } = readNodeSettings(paths.dataDir);
   const start =
     settings.cni === "none"
       ? (await import("#network/manager/external-cni.ts")).startExternalCniNetwork

@@ -76,7 +76,7 @@ async function needsEarlyKubelet(
   { dataDir, identity, apiOnly }: ControlPlaneContext,
   api: NodeApi,
 ): Promise<boolean> {
-  if (apiOnly || identity.state !== "ready" || readNodeSettings(dataDir).kubeletConfig === undefined)
+  if (apiOnly || identity.state !== "ready" || readNodeSettings(dataDir)["kubelet-config"] === undefined)
     return false;
   return !(await resolvesWithin(api.server.ready(), quorumTimeoutMs));
 }

@@ -1,4 +1,4 @@
-/** Parsers and schemas for the config.yaml settings that map names to entries: registries, runtimes and add-ons. */
+/** Parsers and schemas for the config.yaml settings that map names to entries: registries and add-ons. */
 import { existsSync } from "node:fs";
 import { addonNames, isBuiltInAddon } from "#kube/contracts/addons.ts";
 import { didYouMean } from "#kube/config-file/did-you-mean.ts";
@@ -26,24 +26,6 @@ const registry = checked(
     return "cert-file" in entry !== "key-file" in entry ? "needs both cert-file and key-file" : undefined;
   },
 );
-
-const handler = matching(
-  "a DNS label, as the handler of a RuntimeClass",
-  /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/,
-);
-
-const runtimeFields = record({
-  program: { shape: value.path, description: "a runc-compatible binary, or the shim binary if type is set" },
-  type: {
-    shape: matching("a name such as io.containerd.runsc.v1", /^[\w-]+(\.[\w-]+)+$/),
-    description: "containerd's name for the shim (default io.containerd.runc.v2)",
-  },
-  options: { shape: map(matching("a word", /^\w+$/), value.text, ""), description: "options for the shim" },
-  "pod-annotations": {
-    shape: list(value.text),
-    description: "pod annotations to pass to the runtime, such as dev.gvisor.*",
-  },
-});
 
 const addonName = checked({ ...value.text, schema: { enum: addonNames } }, (name) =>
   isBuiltInAddon(name)
@@ -89,10 +71,5 @@ const customAddon = checked(
 );
 
 export const registries = map(registryHost, registry, {});
-export const runtimes = map(
-  handler,
-  orText(runtimeFields, (program) => ({ program })),
-  {},
-);
 export const addons = map(addonName, value.yesOrNo, "true");
 export const customAddons = map(customName, customAddon, {});

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { parse } from "yaml";
-import { configSchema, settingKeys } from "./settings.ts";
+import { settingKeys } from "./settings.ts";
 import type { Sources } from "./sources.ts";
 import { mergeSettings } from "./sources.ts";
 import { nodeNameOfHost } from "#cluster/state/settings/values.ts";
@@ -138,12 +138,6 @@ test("a no-break space is allowed inside a value or comment", () => {
 test("the error for an invalid host name quotes it and suggests a valid name", () => {
   assert.equal(nodeNameOfHost("Pi-4.lan"), "pi-4.lan");
   assert.throws(() => nodeNameOfHost("Under_Score"), /host name "Under_Score" is not .*"--name under-score"/);
-});
-
-test("config.schema.json matches the settings table (UPDATE_GOLDEN=1 rewrites it)", () => {
-  const file = documentation("config.schema.json");
-  if (process.env["UPDATE_GOLDEN"]) writeFileSync(file, `${JSON.stringify(configSchema(), undefined, 2)}\n`);
-  assert.deepEqual(JSON.parse(readFileSync(file, "utf8")), configSchema());
 });
 
 test("the manual documents every setting, and its examples are valid", () => {

@@ -55,6 +55,11 @@ export function mergeSettings(sources: Sources): SettingsInput {
   return { all, flags, environment, file, originOf: (key) => origins.get(key) ?? key };
 }
 
+/** Parses the argument of a command that changes one setting. */
+export function parseSetting<Key extends SettingKey>(key: Key, text: string): NonNullable<Settings[Key]> {
+  return parseFlagValue<unknown>(settings[key].shape, key, [text]) as NonNullable<Settings[Key]>;
+}
+
 /** Parses the value of the flag or variable `name`. Lists and maps are comma-separated, or in YAML flow style. */
 export function parseFlagValue<T>(
   shape: Shape<T>,

@@ -37,3 +37,7 @@ test("an MTU is a whole number of bytes that IP can use", () => {
   for (const text of ["575", "65536", "1400.5", "-1", "1400b", "jumbo"])
     assert.throws(() => read("mtu", text), /takes a number of bytes from 576 to 65535/);
 });
+
+test("a range loses its host bits, because Linux rejects a route that has them", () => {
+  assert.equal(read("service-cidr", "10.43.1.0/16"), "10.43.0.0/16");
+});

@@ -8,7 +8,7 @@ import type { BackupSecrets, BackupSummary } from "#cluster/recovery/backup.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import type { NewNode } from "#cluster/membership/join.ts";
-import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
+import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import { updateNodeSettings, readNodeSettings } from "#cluster/state/node-settings.ts";
 import { abortRestore, prepareRestore, commitRestore, restoreKeys } from "#cluster/recovery/restore.ts";
 import { readRestoreMark, writeRestoreMark } from "#cluster/recovery/restore-mark.ts";
@@ -46,7 +46,7 @@ export async function restoreCluster(
   options: RestoreOptions,
 ): Promise<void> {
   const existing = tryReadIdentity(options.dataDir);
-  await checkApiServerFiles(apiServerFlags(options));
+  await checkApiServerFiles({ ...readNodeSettings(options.dataDir), ...encryptionSettings(options) });
   await prepareHost(context, options.dataDir);
   // Unpack first, so that an invalid backup fails before the existing node is touched.
   await context.progress.step("restoring", async (report) => {
@@ -97,7 +97,7 @@ export async function restoreKeysOnly(
     throw new Error(
       'the node is running, so its keys are readable: to restore them anyway, run "trivet stop" first',
     );
-  await checkApiServerFiles(apiServerFlags(options));
+  await checkApiServerFiles({ ...readNodeSettings(options.dataDir), ...encryptionSettings(options) });
   await context.progress.step("restoring keys", async () => {
     const oldDataDir = await restoreKeys(options.dataDir, input.read(), Date.now(), dataKeyRestorer(options));
     saveFlags(options);
@@ -106,14 +106,11 @@ export async function restoreKeysOnly(
   await startAndWait(context, options);
 }
 
-/** Returns the node's API server flags, overridden by those of the command. */
-function apiServerFlags({
-  dataDir,
+function encryptionSettings({
   encryptionKeyFile,
   encryptionProviderConfig,
-}: RestoreOptions): ApiServerFlags {
+}: RestoreOptions): Partial<NodeSettings> {
   return {
-    ...readNodeSettings(dataDir).apiServer,
     ...(encryptionKeyFile && { "encryption-key-file": resolve(encryptionKeyFile) }),
     ...(encryptionProviderConfig && { "encryption-provider-config": resolve(encryptionProviderConfig) }),
   };
@@ -121,13 +118,15 @@ function apiServerFlags({
 
 function saveFlags(options: RestoreOptions): void {
   if (options.encryptionKeyFile ?? options.encryptionProviderConfig)
-    updateNodeSettings(options.dataDir, { apiServer: apiServerFlags(options) });
+    updateNodeSettings(options.dataDir, encryptionSettings(options));
 }
 
 function dataKeyRestorer(
   options: RestoreOptions,
 ): (directory: string, secrets: Partial<BackupSecrets>) => void {
-  const keyFile = apiServerFlags(options)["encryption-key-file"];
+  const keyFile = { ...readNodeSettings(options.dataDir), ...encryptionSettings(options) }[
+    "encryption-key-file"
+  ];
   return (directory, { encryptionKeys = {} }) =>
     restoreDataKeys(options.dataDir, directory, encryptionKeys, keyFile);
 }

@@ -43,7 +43,7 @@ export async function removeAllButData(
  */
 async function configuredPeriods(dataDir: string): Promise<ShutdownPeriod[]> {
   try {
-    if (readNodeSettings(dataDir).kubeletConfig === undefined) return [];
+    if (readNodeSettings(dataDir)["kubelet-config"] === undefined) return [];
     const { parseKubeletConfiguration } = await import("#node/config/kubelet-configuration.ts");
     return shutdownPeriods(
       parseKubeletConfiguration(readConfigFile(join(dataDir, "agent", lastValidFileName))).settings,

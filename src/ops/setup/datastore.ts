@@ -1,72 +1,67 @@
-/** Parses `--datastore` and the related flags, which select an external etcd instead of the built-in datastore. */
+/** Stores the etcd settings in node.json: an external etcd as the datastore, and the built-in datastore's etcd API. */
 import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { errorCode } from "#lib/base/errors.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import { writeIdentity } from "#cluster/state/identity.ts";
 import { MissingFileError } from "#kube/config-file/input-file.ts";
+import { type Settings, settings } from "#ops/config/settings.ts";
 
-export interface DatastoreFlags {
-  datastore?: string | undefined;
-  datastoreCa?: string | undefined;
-  datastoreCert?: string | undefined;
-  datastoreKey?: string | undefined;
-  datastorePrefix?: string | undefined;
-}
-
-/**
- * Returns the datastore part of a new cluster's settings, which joining nodes inherit. Throws if the flags are invalid.
- */
-export function datastoreSetting(flags: DatastoreFlags): { datastore?: DatastoreSettings } {
-  const { datastore, datastoreCa, datastoreCert, datastoreKey, datastorePrefix = "/trivet/" } = flags;
+/** Returns the external etcd, which joining nodes inherit. Throws if the settings conflict or a file is invalid. */
+export function declaredDatastore(values: Settings): DatastoreSettings | undefined {
+  const { datastore, "datastore-ca": ca, "datastore-cert": cert, "datastore-key": key } = values;
   if (datastore === undefined) {
-    if ([datastoreCa, datastoreCert, datastoreKey].some((each) => each !== undefined))
-      throw new Error("--datastore-ca, --datastore-cert and --datastore-key need --datastore");
-    return {};
+    if ((ca ?? cert ?? key) === undefined) return undefined;
+    throw new Error("--datastore-ca, --datastore-cert and --datastore-key need --datastore");
   }
-  if ((datastoreCert === undefined) !== (datastoreKey === undefined))
+  if (datastore.length === 0) throw new Error("--datastore takes addresses such as https://10.0.0.1:2379");
+  if ((cert === undefined) !== (key === undefined))
     throw new Error("--datastore-cert and --datastore-key must be used together");
-  if (!/^\/([\w.-]+\/)+$/.test(datastorePrefix))
-    throw new Error(`--datastore-prefix takes a path such as /trivet/, not "${datastorePrefix}"`);
   return {
-    datastore: {
-      endpoints: datastore.split(",").map(parseEndpoint),
-      prefix: datastorePrefix,
-      ...readCertificates(flags),
-    },
+    endpoints: datastore.map((url) => new URL(url).origin),
+    prefix: values["datastore-prefix"] ?? settings["datastore-prefix"].default,
+    ...readCertificates(ca, cert, key),
   };
 }
 
-/** Lets the user correct a wrong endpoint or certificate until the cluster's first node has started successfully. */
-export function correctDatastore(
+/** Returns the updated identity. */
+export function saveDatastore(
   dataDir: string,
   identity: NodeIdentity,
-  datastore: DatastoreSettings | undefined,
+  datastore: DatastoreSettings,
 ): NodeIdentity {
-  if (!canCorrectDatastore(identity) || datastore === undefined) return identity;
-  const corrected = { ...identity, settings: { ...identity.settings, datastore } };
-  writeIdentity(dataDir, corrected);
-  return corrected;
+  const changed = { ...identity, settings: { ...identity.settings, datastore } };
+  writeIdentity(dataDir, changed);
+  return changed;
+}
+
+/** Saves the port, or false to disable the API, for the node's next start. Returns `identity` if nothing changes. */
+export function saveEtcdApiPort(
+  dataDir: string,
+  identity: NodeIdentity,
+  port?: number | false,
+): NodeIdentity {
+  const { etcdApiPort = false, ...others } = identity.settings;
+  if (port === undefined || port === etcdApiPort) return identity;
+  const changed = { ...identity, settings: port ? { ...others, etcdApiPort: port } : others };
+  writeIdentity(dataDir, changed);
+  return changed;
 }
 
 /**
- * Only a first node that already uses an external etcd qualifies. A built-in replica or a joined cluster is never
- * replaced.
+ * A wrong endpoint or certificate can be corrected until the cluster's first node has started. A built-in replica or a
+ * joined cluster is never replaced.
  */
 export function canCorrectDatastore({ state, grant, settings }: NodeIdentity): boolean {
   return state === "creating" && grant === undefined && settings.datastore !== undefined;
 }
 
-function readCertificates({
-  datastoreCa,
-  datastoreCert,
-  datastoreKey,
-}: DatastoreFlags): Pick<DatastoreSettings, "ca" | "cert" | "key"> {
-  const ca = readPem("--datastore-ca", datastoreCa, (text) => new X509Certificate(text));
-  const cert = readPem("--datastore-cert", datastoreCert, (text) => new X509Certificate(text));
-  const key = readPem("--datastore-key", datastoreKey, createPrivateKey);
+function readCertificates(caFile?: string, certFile?: string, keyFile?: string): Partial<DatastoreSettings> {
+  const ca = readPem("--datastore-ca", caFile, (text) => new X509Certificate(text));
+  const cert = readPem("--datastore-cert", certFile, (text) => new X509Certificate(text));
+  const key = readPem("--datastore-key", keyFile, createPrivateKey);
   if (cert !== undefined && key !== undefined && !cert.parsed.checkPrivateKey(key.parsed))
-    throw new Error(`--datastore-key: ${datastoreKey} is not the key of ${datastoreCert}`);
+    throw new Error(`--datastore-key: ${keyFile} is not the key of ${certFile}`);
   return {
     ...(ca === undefined ? {} : { ca: ca.text }),
     ...(cert === undefined ? {} : { cert: cert.text }),
@@ -94,11 +89,4 @@ function readPem<T>(
     const expected = flag === "--datastore-key" ? "private key without a password" : "certificate";
     throw new Error(`${flag}: ${file} is not a valid PEM ${expected}`, { cause });
   }
-}
-
-function parseEndpoint(text: string): string {
-  const url = URL.parse(text.trim());
-  if (url === null || !["http:", "https:"].includes(url.protocol) || url.hostname === "")
-    throw new Error(`--datastore takes addresses such as https://10.0.0.1:2379, not "${text}"`);
-  return `${url.protocol}//${url.host}`;
 }

@@ -4,19 +4,19 @@
  */
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import type { NodeRole } from "#cluster/state/token.ts";
-import type { Difference, SettingItem } from "#ops/config/changes.ts";
-import type { SettingKey, Settings } from "#ops/config/settings.ts";
+import { writeSetting } from "#kube/client/cluster-settings.ts";
+import { updateNodeSettings } from "#cluster/state/node-settings.ts";
+import { nodeSettings } from "#cluster/state/settings/node.ts";
+import { withAdminClient } from "#ops/admin-client/node-access.ts";
+import { type Difference, type SettingItem, singleItem } from "#ops/config/changes.ts";
+import { type SettingKey, type Settings, settings } from "#ops/config/settings.ts";
 
 export interface SettingsGroup {
   /** Appears in output, and is the group's key in applied-config.json. */
   name: string;
+  /** The declaration of the first key determines where and when the group is applied. */
   keys: readonly SettingKey[];
-  /** Nodes with other roles skip the group, so that one file works for all nodes. Defaults to all roles. */
-  roles?: readonly NodeRole[];
-  /** A joining node does not apply the group, and keeps the cluster's values. */
-  isClusterWide?: true;
-  /** Throws if a value is invalid. Used for syntax whose parser is too large to load with every command. */
+  /** Throws if a value is invalid. For parsers that explain their errors, or are too large for every command. */
   check?(values: Settings): unknown;
   /** Reads the files that the values refer to. Changes nothing, and throws if a value is unusable. */
   prepare(values: Settings, setup: SetupContext): PreparedGroup;
@@ -33,9 +33,6 @@ export interface SetupContext {
   warn: (text: string) => void;
 }
 
-/** The result for a setting that remains in effect after it is removed from the file. */
-export const unchanged: PreparedGroup = { facts: [], actual: [] };
-
 export interface PreparedGroup {
   /** The desired state, as items that are compared with those in applied-config.json. */
   facts: SettingItem[];
@@ -43,8 +40,6 @@ export interface PreparedGroup {
   actual?: SettingItem[] | undefined;
   /** The reason why the setting cannot be changed. Ignored if there is no change. */
   rejection?: string | undefined;
-  /** The node reads the setting only at startup, so it is stopped before `write`. */
-  needsRestart?: true;
   /** Rejects if the node would fail to start with the new value. */
   verify?(): Promise<void>;
   /** Rejects if a file that the node reads directly is invalid. Runs even if the setting is unchanged. */
@@ -55,4 +50,35 @@ export interface PreparedGroup {
   write?(): void;
   /** Sends the change to the cluster once the node is Ready. Undefined if creating the node already applies it. */
   send?: ((difference: Difference, markStarted: () => void) => Promise<unknown>) | undefined;
+}
+
+/** Returns the group of one setting, which is stored as it is declared. `refine` adds or replaces steps. */
+export function groupOf<Key extends SettingKey>(
+  key: Key,
+  refine?: (value: Settings[Key], setup: SetupContext) => Partial<PreparedGroup>,
+): SettingsGroup {
+  return {
+    name: key,
+    keys: [key],
+    prepare: ({ [key]: value }, setup) => ({
+      ...declaredSteps(key, value, setup),
+      ...refine?.(value, setup),
+    }),
+  };
+}
+
+function declaredSteps(
+  key: SettingKey,
+  value: Settings[SettingKey],
+  { dataDir }: SetupContext,
+): PreparedGroup {
+  const { configKey } = settings[key];
+  const facts = singleItem(typeof value === "object" ? JSON.stringify(value) : value?.toString());
+  if (key in nodeSettings) return { facts, write: () => updateNodeSettings(dataDir, { [key]: value }) };
+  if (configKey === undefined || value === undefined) return { facts };
+  return {
+    facts: singleItem(configKey.type.format(value)),
+    isAtomic: true,
+    send: () => withAdminClient(dataDir, (client) => writeSetting(client, configKey, value)),
+  };
 }

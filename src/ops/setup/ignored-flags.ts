@@ -5,8 +5,8 @@
 import { equalJson } from "#lib/base/json.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import type { SettingKey, Settings } from "#ops/config/settings.ts";
-import { datastoreKeys, defaultVoters, identityKeys } from "#ops/config/settings.ts";
-import { familiesIn } from "#kube/kinds/ip-families.ts";
+import { datastoreKeys, identityKeys, settings } from "#ops/config/settings.ts";
+import { immutableValues } from "./groups/identity.ts";
 import { canCorrectDatastore } from "./datastore.ts";
 
 const creationOnlyKeys: SettingKey[] = [
@@ -36,35 +36,22 @@ export function ignoredFlagWarnings(
   flags: Settings,
   datastore?: DatastoreSettings,
 ): string[] {
-  const { ports, settings } = identity;
-  const currentValues: [key: SettingKey, current: string | number, hint?: string][] = [
-    ["name", identity.name],
-    ["address", identity.address, 'use "trivet restart --address"'],
-    ["failure-domain", identity.failureDomain],
-    ["api-port", ports.api],
-    ["peer-port", ports.peer],
-    ["agent-port", ports.agent],
-    ["ip-families", familiesIn(settings.serviceCidr).join()],
-    ["cluster-cidr", settings.clusterCidr],
-    ["service-cidr", settings.serviceCidr],
-  ];
-  const lines = currentValues
-    .filter(
-      ([key, current]) =>
-        key in flags && String(flags[key] as string | number | string[]) !== String(current),
-    )
-    .map(
-      ([key, current, hint = "the flag applies only to a new node"]) =>
-        `--${key} is ignored: the current value is ${current === "" ? "empty" : current}; ${hint}`,
-    );
+  const currentValues = { ...immutableValues(identity), address: identity.address };
+  const lines = creationOnlyKeys.flatMap((key) => {
+    const [flag, current] = [flags[key], currentValues[key]];
+    if (flag === undefined || current === undefined || [flag].flat().map(String).join() === current)
+      return [];
+    const hint = key === "address" ? 'use "trivet restart --address"' : "the flag applies only to a new node";
+    return `--${key} is ignored: the current value is ${current || "empty"}; ${hint}`;
+  });
   const { voters, "pod-failover": time } = flags;
-  if (voters !== undefined && voters !== (settings.voters ?? defaultVoters))
+  if (voters !== undefined && voters !== (identity.settings.voters ?? settings.voters.default))
     lines.push(`--voters is ignored: the cluster already exists; use "trivet voters ${voters}"`);
   if (time !== undefined)
     lines.push(
       `--pod-failover is ignored: the cluster already exists; use "trivet pod-failover ${time === "off" ? time : `${time}s`}"`,
     );
-  if (datastore !== undefined && !canCorrectDatastore(identity) && !equalJson(datastore, settings.datastore))
+  if (datastore && !canCorrectDatastore(identity) && !equalJson(datastore, identity.settings.datastore))
     lines.push("--datastore is ignored: an existing cluster cannot change its datastore");
   for (const key of datastoreKeys)
     if (key in flags && !("datastore" in flags))

@@ -1,25 +1,21 @@
 /** Bootstraps a new node: creates a cluster, or joins one with a one-time or a pre-shared token. */
 import { setTimeout as delay } from "node:timers/promises";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import type { ClusterSettings } from "#cluster/state/identity.ts";
 import type { NewNode } from "#cluster/membership/join.ts";
 import { createCluster, joinVerifiedCluster } from "#cluster/membership/join.ts";
-import { type Ranges, chooseRanges, inPrimaryFamily } from "#cluster/state/ranges.ts";
+import { inPrimaryFamily } from "#cluster/state/ranges.ts";
 import { joinBySharedToken } from "#cluster/membership/shared-join.ts";
 import type { JoinUrl } from "#cluster/membership/chosen-token.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { readToken } from "#ops/config/input-files.ts";
-import type { Settings } from "#ops/config/settings.ts";
-import { defaultTimeoutSeconds, defaultVoters } from "#ops/config/settings.ts";
+import { defaultTimeoutSeconds, settings as declared } from "#ops/config/settings.ts";
 import type { SettingsInput } from "#ops/config/sources.ts";
 import { familiesIn, familyOf } from "#kube/kinds/ip-families.ts";
-import { defaultSettings } from "#cluster/state/defaults.ts";
-import { initialSettings } from "./pod-failover-time.ts";
+import { initialSettings, newClusterSettings } from "./new-cluster.ts";
 import { requireFreePort } from "#ops/service/preflight.ts";
 import { prepareHost, requireFreePorts } from "./start.ts";
 import { newNode } from "./settings-input.ts";
 import type { SetupContext } from "./group.ts";
-import { declaredDatastore } from "./groups/identity.ts";
 import { mtuProblem } from "./groups/mtu.ts";
 import { joinAddress } from "./join-address.ts";
 
@@ -37,7 +33,7 @@ export interface Bootstrap {
 /** Changes nothing. Throws if the settings conflict. */
 export function planBootstrap(input: SettingsInput, setup: SetupContext, joinToken?: JoinUrl): Bootstrap {
   const { all, originOf } = input;
-  const { role = "control-plane", join = [] } = all;
+  const { role = declared.role.default, join = [] } = all;
   const { version } = setup.context;
   const node = newNode(setup.dataDir, all);
   const joiner: NewNode = {
@@ -57,15 +53,14 @@ export function planBootstrap(input: SettingsInput, setup: SetupContext, joinTok
       throw new Error(
         `${originOf("role")} is ${role}, which cannot create a cluster: list a control-plane node in "join"`,
       );
-    const initial = initialSettings(all["pod-failover"]?.toString());
-    const ranges = chooseRanges(all, node.address);
-    const firstNode = inPrimaryFamily(node, ranges);
+    const initial = initialSettings(all["pod-failover"]);
+    const settings = newClusterSettings(all, node.address);
+    const firstNode = inPrimaryFamily(node, settings);
     const second = all["second-address"];
-    if (second !== undefined && familyOf(second) !== familiesIn(ranges.serviceCidr)[1])
+    if (second !== undefined && familyOf(second) !== familiesIn(settings.serviceCidr)[1])
       throw new Error(
         `${originOf("second-address")} is ${second}, but ${familyOf(second)} is not the second entry of ip-families`,
       );
-    const settings = clusterSettings(all, ranges);
     const problem = mtuProblem(all.mtu, settings);
     if (problem !== undefined) throw new Error(`${originOf("mtu")} is invalid: ${problem}`);
     const create = async (): Promise<unknown> => {
@@ -121,18 +116,6 @@ export async function bootstrapNode(bootstrap: Bootstrap, { context, dataDir }: 
     await bootstrap.create(report);
     return outcome;
   });
-}
-
-function clusterSettings(values: Settings, ranges: Ranges): ClusterSettings {
-  return {
-    ...defaultSettings,
-    ...ranges,
-    voters: values.voters ?? defaultVoters,
-    ...(values.cni === "none" && { cni: "none" }),
-    ...(values["service-proxy"] === "none" && { serviceProxy: "none" }),
-    ...(values.wireguard === true && { wireguard: true }),
-    ...declaredDatastore(values),
-  };
 }
 
 /** Waits up to a second between join attempts, with jitter so that hosts that booted together do not retry together. */

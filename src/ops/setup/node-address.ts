@@ -95,7 +95,7 @@ export function withSecondAddress(dataDir: string, identity: NodeIdentity): Node
 export function chooseSecondAddress(dataDir: string, identity: NodeIdentity): string | undefined {
   const [, family] = familiesIn(identity.settings.serviceCidr);
   if (family === undefined) return undefined;
-  const configured = filterByFamily(family, [readNodeSettings(dataDir).secondAddress ?? []].flat());
+  const configured = filterByFamily(family, [readNodeSettings(dataDir)["second-address"] ?? []].flat());
   const previous = hostAddresses().filter((each) => each === identity.secondAddress);
   return configured[0] ?? previous[0] ?? defaultAddress(family, identity.address);
 }

@@ -5,13 +5,14 @@ import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
-import { settingKeys } from "#ops/config/settings.ts";
+import { settingKeys, settings } from "#ops/config/settings.ts";
 import type { Sources } from "#ops/config/sources.ts";
 import { mergeSettings } from "#ops/config/sources.ts";
 import { customAddons } from "#addons/installer/setting-group.ts";
 import { stoppedNode } from "./stopped-node.test-support.ts";
 import { postponePlan, sendPlan, writePlan } from "./apply.ts";
 import { readSettingsInput } from "./settings-input.ts";
+import { immutableValues } from "./groups/identity.ts";
 import { groups, planSetup } from "./plan.ts";
 import { declaredReleaseSource } from "./release-source.ts";
 
@@ -173,8 +174,9 @@ test("a login for any host name of Docker Hub is sent to Docker Hub, and a mirro
 
 test("backup settings are validated and reapplied with new credentials; the release source is recorded", async (t) => {
   const { plan, up, put, dataDir } = await setUp(t);
-  for (const key of ["backup-schedule", "backup-keep", "undo-history", "backup-s3-region"])
+  for (const key of ["backup-schedule", "backup-keep", "backup-s3-region"])
     assert.throws(() => plan(`\n${key}: often`), new RegExp(`c.yaml:2: ${key}: `));
+  assert.throws(() => plan("\nundo-history: often"), /c.yaml:2: undo-history takes 10m or more/);
   const keys = (secret: string) => put("keys", `AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=${secret}\n`);
   const file = "backup-to: s3://b\nbackup-s3-endpoint: https://s3.test\nbackup-s3-credentials-file: keys";
   keys("first");
@@ -209,7 +211,9 @@ test("API server flags need a restart, and their files are validated on every ru
   put("hook", "\nclusters: 1");
   await assert.rejects(check(), /hook:2: clusters: must be a list/);
   await up("audit-log-maxage: 30");
-  assert.deepEqual(readNodeSettings(dataDir).apiServer, { "audit-log-maxage": 30 });
+  assert.deepEqual(JSON.parse(readFileSync(join(dataDir, "node-settings.json"), "utf8")).apiServer, {
+    "audit-log-maxage": 30,
+  });
 });
 
 test("an MTU must leave IPv6 pods their minimum, and can be removed", async (t) => {
@@ -245,4 +249,34 @@ test("a range that an earlier release stored with host bits is unchanged", async
   const identity = readIdentity(dataDir)!;
   writeIdentity(dataDir, { ...identity, settings: { ...identity.settings, clusterCidr: "10.42.1.0/16" } });
   assert.deepEqual(await up("cluster-cidr: 10.42.1.0/16"), []);
+});
+
+test("a ConfigMap setting is recorded as the ConfigMap spells it, and is kept when removed", async (t) => {
+  const { up } = await setUp(t);
+  assert.deepEqual(await up("volume-trash: false\naudit-log: true"), [
+    "+ volume-trash: off",
+    "+ audit-log: on",
+  ]);
+  assert.deepEqual(await up("{}"), []);
+});
+
+test("each role applies only the settings in its scope", async (t) => {
+  const { setupContext } = await setUp(t);
+  const flags = { mtu: ["1400"], labels: ["a"], "audit-log-maxage": ["1"], voters: ["5"] };
+  const input = mergeSettings({ flags, environment: {}, directory: "/" });
+  const setup = { ...setupContext(), identity: undefined };
+  assert.deepEqual(
+    (["witness", "worker", "control-plane"] as const).map((role) =>
+      planSetup(input, setup, { role, isJoining: false }).changes.map(({ name }) => name),
+    ),
+    [["mtu"], ["labels", "mtu"], ["labels", "mtu", "audit-log-maxage", "voters"]],
+  );
+});
+
+test("node.json has the value of every immutable setting", async (t) => {
+  const { dataDir } = await setUp(t);
+  assert.deepEqual(
+    Object.keys(immutableValues(readIdentity(dataDir)!)),
+    settingKeys.filter((key) => settings[key].takesEffect === "at creation" && key !== "join"),
+  );
 });

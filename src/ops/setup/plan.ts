@@ -5,6 +5,9 @@
 import { errorMessage } from "#lib/base/errors.ts";
 import { equalJson } from "#lib/base/json.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
+import { nodeSettings } from "#cluster/state/settings/node.ts";
+import type { Setting } from "#cluster/state/settings/setting.ts";
+import { settingKeys, settings } from "#ops/config/settings.ts";
 import { readApplied } from "#ops/config/applied-record.ts";
 import type { AppliedGroup, Difference } from "#ops/config/changes.ts";
 import { diffItems, nothingApplied, desiredValues } from "#ops/config/changes.ts";
@@ -15,7 +18,7 @@ import { addressGroups } from "./groups/address.ts";
 import { apiServerGroups } from "./groups/api-server.ts";
 import { backupGroups } from "./groups/backup.ts";
 import { clusterGroups } from "./groups/cluster.ts";
-import type { SettingsGroup, PreparedGroup, SetupContext } from "./group.ts";
+import { groupOf, type PreparedGroup, type SettingsGroup, type SetupContext } from "./group.ts";
 import { identityGroups } from "./groups/identity.ts";
 import { mtuGroup } from "./groups/mtu.ts";
 import { nodeGroups } from "./groups/node.ts";
@@ -31,23 +34,24 @@ export interface Plan {
 
 export interface Change extends PreparedGroup {
   name: string;
+  /** The node reads the setting only at startup, so it is stopped before `write`. */
+  needsRestart: boolean;
   difference: Difference;
   before: AppliedGroup;
   /** The record to store once the change is complete. */
   applied: AppliedGroup;
 }
 
+const localGroups = [...identityGroups, ...nodeGroups, mtuGroup, ...apiServerGroups, releaseSource];
 /** Groups are applied in this order: joining hosts may be waiting for the tokens, and add-ons for those hosts. */
-export const groups: readonly SettingsGroup[] = [
-  ...identityGroups,
-  ...nodeGroups,
-  mtuGroup,
-  ...apiServerGroups,
-  releaseSource,
-  ...addressGroups,
-  ...clusterGroups,
-  ...backupGroups,
-];
+const remoteGroups = [...addressGroups, ...clusterGroups, ...backupGroups];
+/** A setting that only has to be stored needs no code besides its declaration. */
+const plainGroups = settingKeys
+  .filter((key) => key in nodeSettings || settings[key].configKey !== undefined)
+  .filter((key) => ![...localGroups, ...remoteGroups].some(({ keys }) => keys.includes(key)))
+  .map((key) => groupOf(key));
+
+export const groups: readonly SettingsGroup[] = [...localGroups, ...plainGroups, ...remoteGroups];
 
 export function planSetup(
   input: SettingsInput,
@@ -62,6 +66,8 @@ export function planSetup(
   const plan: Plan = { file: input.file?.path, changes: [], recordOnly: {}, fileChecks: [] };
   for (const group of [...groups, ...setup.addonGroups]) {
     const { name, keys } = group;
+    const setting: Setting = settings[keys[0]!];
+    const needsRestart = setting.takesEffect === "at restart";
     // `ignoredFlagWarnings` reports these flags. They still override the file's values.
     if (identity && keys.some((key) => isCreationOnlyFlag(key, input.flags))) continue;
     const before = record?.groups[name] ?? nothingApplied;
@@ -73,7 +79,8 @@ export function planSetup(
         if (key in desired.values && key !== "token-file")
           warn(`${input.originOf(key)} is not applied: ${reason}`);
     };
-    if (group.roles?.includes(node.role) === false) {
+    const isKept = setting.isKept || setting.takesEffect === "at creation";
+    if (!appliesTo(node.role, setting) || (isKept && Object.keys(desired.values).length === 0)) {
       warnSkipped(`this node is a ${node.role}`);
       plan.recordOnly[name] = { ...desired, facts: [] };
       continue;
@@ -95,13 +102,13 @@ export function planSetup(
     const difference = diffItems(name, prepared.actual ?? before.facts, prepared.facts);
     // An unchanged entry does not undo another command, but a repeated flag does if the actual state is known.
     const isRequested = name in input.flags && prepared.rejection === undefined;
-    if (node.isJoining && group.isClusterWide) {
+    if (node.isJoining && setting.scope === "cluster") {
       warnSkipped("a joining node does not change cluster settings");
       plan.recordOnly[name] = applied;
     } else if (difference.lines.length === 0 || (!isRequested && equalJson(before.facts, prepared.facts)))
       plan.recordOnly[name] = applied;
     else if (prepared.rejection === undefined)
-      plan.changes.push({ ...prepared, name, difference, before, applied });
+      plan.changes.push({ ...prepared, name, needsRestart, difference, before, applied });
     else
       throw new Error(
         `${origin} ${identity ? "cannot be changed" : "is invalid"}: ${prepared.rejection}; nothing was changed`,
@@ -119,4 +126,10 @@ export function checkSyntax({ all, originOf }: SettingsInput): void {
       throw new Error(`${originOf(group.keys[0]!)}: ${errorMessage(cause)}`, { cause });
     }
   }
+}
+
+/** Other roles skip the setting, so that one file works for all nodes. Every node knows the immutable settings. */
+function appliesTo(role: NodeRole, { scope, takesEffect }: Setting): boolean {
+  if (scope === "node" || takesEffect === "at creation") return true;
+  return role === "control-plane" || (role === "worker" && scope === "kubelet");
 }

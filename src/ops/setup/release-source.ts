@@ -5,13 +5,9 @@
 import { readApplied } from "#ops/config/applied-record.ts";
 import { nothingApplied, desiredValues } from "#ops/config/changes.ts";
 import { readSettingsInput } from "./settings-input.ts";
-import type { SettingsGroup } from "./group.ts";
+import { groupOf } from "./group.ts";
 
-export const releaseSource: SettingsGroup = {
-  name: "release-source",
-  keys: ["release-source"],
-  prepare: () => ({ facts: [] }),
-};
+export const releaseSource = groupOf("release-source", () => ({ facts: [] }));
 
 /** Reads the configuration file, so that an edit takes effect without running `up`. */
 export function declaredReleaseSource(dataDir: string): string | undefined {

@@ -13,8 +13,7 @@ import { defaultTimeoutSeconds } from "#ops/config/settings.ts";
 import type { SettingsInput } from "#ops/config/sources.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { apiEndpoint } from "#cluster/state/settings/values.ts";
-import { correctDatastore } from "./datastore.ts";
-import { saveEtcdApiPort } from "./etcd-api.ts";
+import { canCorrectDatastore, declaredDatastore, saveDatastore, saveEtcdApiPort } from "./datastore.ts";
 import { ignoredFlagWarnings } from "./ignored-flags.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { requireFreePort } from "#ops/service/preflight.ts";
@@ -22,7 +21,6 @@ import { readinessProblem } from "#ops/status/readiness.ts";
 import { installUserTools, prepareHost, prepareWireGuard, requireFreePorts, startForUsers } from "./start.ts";
 import { postponePlan, sendPlan, writePlan } from "./apply.ts";
 import type { SetupContext } from "./group.ts";
-import { declaredDatastore } from "./groups/identity.ts";
 import { bootstrapNode, planBootstrap } from "./new-node.ts";
 import type { Plan } from "./plan.ts";
 import { planSetup } from "./plan.ts";
@@ -96,7 +94,7 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
 
 async function updateNode(run: Run, identity: NodeIdentity): Promise<SetupOutcome> {
   const { context, dataDir, input } = run;
-  const { datastore } = "datastore" in input.flags ? declaredDatastore(input.all) : {};
+  const datastore = "datastore" in input.flags ? declaredDatastore(input.all) : undefined;
   for (const line of ignoredFlagWarnings(identity, input.flags, datastore)) run.warn(line);
   const plan = planSetup(input, run, { role: identity.role, isJoining: false });
   for (const check of plan.fileChecks) await check();
@@ -107,8 +105,9 @@ async function updateNode(run: Run, identity: NodeIdentity): Promise<SetupOutcom
   run.onPlan(plan, false);
   if (run.dryRun) return { kind: "would-change", hasChanges, mustRestart };
   const etcdPort = input.flags["etcd-api"] || undefined;
-  const corrected = correctDatastore(dataDir, identity, datastore);
-  const awaitsRestart = saveEtcdApiPort(dataDir, corrected, etcdPort?.toString()) !== identity;
+  const corrected =
+    datastore && canCorrectDatastore(identity) ? saveDatastore(dataDir, identity, datastore) : identity;
+  const awaitsRestart = saveEtcdApiPort(dataDir, corrected, etcdPort) !== identity;
   const staysUp =
     !mustRestart && findNode(dataDir) !== undefined && (await readinessProblem(dataDir)) === undefined;
   // Check the host before stopping the node, so that a full disk does not leave the node down.

@@ -2,17 +2,12 @@
 import * as v from "valibot";
 import { keysOnDisk } from "#apiserver/encryption/offline.ts";
 import { KeyFiles } from "#apiserver/encryption/own/key-files.ts";
-import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
+import type { SettingKey } from "#ops/config/settings.ts";
 import { NotRunningError } from "#lib/base/errors.ts";
 import { isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
 
 /** Rejects if the node would fail to restart with this setting. */
-export async function verifySetting(
-  dataDir: string,
-  key: keyof ApiServerFlags,
-  value: unknown,
-): Promise<void> {
-  const path = typeof value === "string" ? value : undefined;
+export async function verifySetting(dataDir: string, key: SettingKey, path?: string): Promise<void> {
   if (key === "encryption-key-file") verifyKeyFile(dataDir, path);
   if (key === "encryption-provider-config" && path !== undefined) await verifyMembers(dataDir);
 }

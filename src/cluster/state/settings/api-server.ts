@@ -2,12 +2,11 @@
  * Declares the API server settings of a control-plane node. They use the names of kube-apiserver's flags where those
  * exist.
  */
-import type { ApiServerFlags } from "../node-settings.ts";
-import type { Field } from "#kube/config-file/shapes.ts";
-import { oneOf, setting } from "#kube/config-file/shapes.ts";
+import { oneOf } from "#kube/config-file/shapes.ts";
+import { section, setting } from "./setting.ts";
 import * as value from "./values.ts";
 
-export const apiServerSettings = {
+export const apiServerSettings = section("API server", "control-plane", "at restart", {
   "authentication-config": setting(
     "<file>",
     value.path,
@@ -21,12 +20,14 @@ export const apiServerSettings = {
   "authentication-token-webhook-version": setting(
     "<version>",
     oneOf("v1", "v1beta1"),
-    "TokenReview version for the webhook: v1 or v1beta1 (default)",
+    "TokenReview version for the webhook: v1 or v1beta1",
+    { default: "v1beta1" },
   ),
   "authentication-token-webhook-cache-ttl": setting(
     "<duration>",
     value.seconds,
-    "how long webhook responses are cached (default: 2m)",
+    "how long webhook responses are cached",
+    { default: 120 },
   ),
   "enable-bootstrap-token-auth": setting(
     "[bool]",
@@ -61,7 +62,8 @@ export const apiServerSettings = {
   "audit-webhook-mode": setting(
     "<mode>",
     oneOf("batch", "blocking", "blocking-strict"),
-    "how audit events are sent: batch (default), blocking or blocking-strict",
+    "how audit events are sent: batch, blocking or blocking-strict",
+    { default: "batch" },
   ),
 
   "encryption-provider-config": setting("<file>", value.path, "a custom EncryptionConfiguration"),
@@ -70,4 +72,4 @@ export const apiServerSettings = {
     value.path,
     "where to store the key for encryption at rest, outside the data directory",
   ),
-} satisfies { [Key in keyof ApiServerFlags]-?: Field<ApiServerFlags[Key]> };
+});

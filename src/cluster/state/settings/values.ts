@@ -3,10 +3,11 @@ import { isIP } from "node:net";
 import { resolve } from "node:path";
 import { parseDurationIn } from "#lib/base/duration.ts";
 import { joinHostPort, stripBrackets } from "#lib/base/host-port.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { isValidPodFailover, podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { familyOf, ipFamilies as allFamilies } from "#kube/kinds/ip-families.ts";
-import { formatCidr, formatIp, parseCidr, parseIp } from "#kube/kinds/ip.ts";
+import { formatCidr, parseCidr } from "#kube/kinds/ip.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import { checked, list, scalar, ShapeError, parseYamlBoolean } from "#kube/config-file/shapes.ts";
 import type { Shape } from "#kube/config-file/shapes.ts";
@@ -110,7 +111,7 @@ function ranges(lengths: Record<4 | 6, [number, number]>, example: string): Shap
       const cidr = isIP(input.split("/")[0]!) === 0 ? undefined : parseCidr(input);
       if (cidr === undefined || cidr.bits < lengths[cidr.family][0] || cidr.bits > lengths[cidr.family][1])
         return undefined;
-      return cidr.family === 4 ? canonicalAddress(input) : formatCidr(cidr);
+      return formatCidr(cidr);
     },
   );
   const cidrList = checked(list(cidrShape), (all) =>
@@ -185,9 +186,9 @@ export const podFailover = scalar(
   },
 );
 
+/** Unlike the API, this rejects leading zeros, which other tools read as octal. */
 function canonicalIp(input: string): string | undefined {
-  const ip = isIP(input) === 0 ? undefined : parseIp(input);
-  return ip && formatIp(ip);
+  return isIP(input) === 0 ? undefined : clusterSettings.apiAddress.type.parse(input);
 }
 
 function parsePort(input: string): number | undefined {

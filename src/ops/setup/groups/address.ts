@@ -3,56 +3,32 @@
  * that probes the network is loaded on demand. In each group, `facts` is the desired state, which is compared with the
  * last applied one.
  */
-import { updateNodeSettings } from "#cluster/state/node-settings.ts";
 import { singleItem } from "#ops/config/changes.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
-import { clusterWide } from "./cluster.ts";
-import type { SettingsGroup } from "../group.ts";
+import { groupOf, type SettingsGroup } from "../group.ts";
 
-const apiAddress: SettingsGroup = {
-  ...clusterWide,
-  name: "api-address",
-  keys: ["api-address"],
-  prepare: ({ "api-address": address }, { dataDir, warn }) => ({
-    facts: singleItem(address),
-    isAtomic: true,
-    send: async (_, markStarted) =>
-      (await import("../addresses/api-address.ts")).setApiAddress(
-        dataDir,
-        address ?? "off",
-        warn,
-        markStarted,
-      ),
-  }),
-};
+const apiAddress = groupOf("api-address", (address, { dataDir, warn }) => ({
+  isAtomic: true,
+  send: async (_, markStarted) =>
+    (await import("../addresses/api-address.ts")).setApiAddress(dataDir, address ?? "off", warn, markStarted),
+}));
 
 const pool: SettingsGroup = {
-  ...clusterWide,
-  name: "load-balancer-pool",
-  keys: ["load-balancer-pool"],
-  check: ({ "load-balancer-pool": ranges }) => ranges?.map(parseRanges),
-  prepare({ "load-balancer-pool": ranges = [] }, { dataDir, warn }) {
+  ...groupOf("load-balancer-pool", (ranges = [], { dataDir, warn }) => {
     const text = ranges.join(",") || undefined;
     return {
       facts: singleItem(text),
       isAtomic: true,
       send: async () => (await import("../addresses/pool.ts")).setPool(dataDir, text, warn),
     };
-  },
+  }),
+  check: ({ "load-balancer-pool": ranges }) => ranges?.map(parseRanges),
 };
 
-const publicAddress: SettingsGroup = {
-  name: "wireguard-endpoint",
-  keys: ["wireguard-endpoint"],
-  prepare: ({ "wireguard-endpoint": wireguardEndpoint }, { dataDir, identity, warn }) => {
-    if (wireguardEndpoint !== undefined && identity !== undefined && !identity.settings.wireguard)
-      warn("wireguard-endpoint has no effect: this cluster was created without wireguard");
-    return {
-      facts: singleItem(wireguardEndpoint),
-      needsRestart: true,
-      write: () => updateNodeSettings(dataDir, { wireguardEndpoint }),
-    };
-  },
-};
+const publicAddress = groupOf("wireguard-endpoint", (wireguardEndpoint, { identity, warn }) => {
+  if (wireguardEndpoint !== undefined && identity !== undefined && !identity.settings.wireguard)
+    warn("wireguard-endpoint has no effect: this cluster was created without wireguard");
+  return {};
+});
 
 export const addressGroups = [publicAddress, apiAddress, pool];

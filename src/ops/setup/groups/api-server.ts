@@ -1,20 +1,14 @@
-/**
- * Defines how `trivet up` applies the API server's flags. The node reads the flags at startup, and then watches the
- * files that they refer to. In each group, `facts` is the desired state, which is compared with the last applied one.
- */
+/** Checks the files that the API server's settings refer to. The node reads them at startup, and then watches them. */
 import { readConfigFile } from "#kube/config-file/input-file.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
 import { tokenIssuer } from "#cluster/state/identity.ts";
-import type { ApiServerFlags } from "#cluster/state/node-settings.ts";
-import { updateNodeSettings, readNodeSettings } from "#cluster/state/node-settings.ts";
-import { apiServerSettings } from "#cluster/state/settings/api-server.ts";
-import { singleItem } from "#ops/config/changes.ts";
-import type { SettingsGroup } from "../group.ts";
+import type { NodeSettings } from "#cluster/state/node-settings.ts";
+import { groupOf } from "../group.ts";
 
-type Flag = keyof ApiServerFlags;
+type Flag = keyof typeof checkers;
 
 /** Each function throws the error that the node would report for the file at startup. */
-const checkers: { [Key in Flag]?: (path: string) => Promise<unknown> } = {
+const checkers = {
   async "authentication-config"(path) {
     const { parseAuthenticationConfig } = await import("#apiserver/auth/sign-on/authentication-config.ts");
     parseAuthenticationConfig(readConfigFile(path), tokenIssuer(defaultSettings));
@@ -37,26 +31,19 @@ const checkers: { [Key in Flag]?: (path: string) => Promise<unknown> } = {
     (await import("#apiserver/audit/audit.ts")).checkLogPath(path);
   },
   "audit-webhook-config-file": checkKubeconfig,
-};
+} satisfies { [Key in keyof NodeSettings]?: (path: string) => Promise<unknown> };
+const flags = Object.keys(checkers) as Flag[];
 
-export const apiServerGroups = (Object.keys(apiServerSettings) as Flag[]).map((key): SettingsGroup => ({
-  name: key,
-  keys: [key],
-  roles: ["control-plane"],
-  prepare: ({ [key]: value }, { dataDir }) => ({
-    facts: singleItem(value?.toString()),
-    needsRestart: true,
-    checkFiles: () => checkApiServerFiles({ [key]: value }),
-    verify: async () => (await import("../verify-encryption.ts")).verifySetting(dataDir, key, value),
-    write: () =>
-      updateNodeSettings(dataDir, { apiServer: { ...readNodeSettings(dataDir).apiServer, [key]: value } }),
-  }),
-}));
+export const apiServerGroups = flags.map((key) =>
+  groupOf(key, (path, { dataDir }) => ({
+    checkFiles: () => checkApiServerFiles({ [key]: path }),
+    verify: async () => (await import("../verify-encryption.ts")).verifySetting(dataDir, key, path),
+  })),
+);
 
 /** Call this before stopping a node, which would fail to restart with an invalid file. */
-export async function checkApiServerFiles(flags: ApiServerFlags): Promise<void> {
-  for (const [key, value] of Object.entries(flags))
-    if (typeof value === "string") await checkers[key as Flag]?.(value);
+export async function checkApiServerFiles(paths: Pick<NodeSettings, Flag>): Promise<void> {
+  for (const key of flags) if (paths[key] !== undefined) await checkers[key](paths[key]);
 }
 
 async function checkKubeconfig(path: string): Promise<void> {

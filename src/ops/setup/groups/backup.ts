@@ -1,9 +1,5 @@
-/**
- * Defines how `trivet up` applies the settings for scheduled backups. A destination, retention rule or passphrase
- * remains in effect when it is removed from config.yaml, because the defaults could delete backups or write them to the
- * disk that they should protect. In each group, `facts` is the desired state, which is compared with the last applied
- * one.
- */
+/** Defines how `trivet up` applies the settings for scheduled backups. */
+import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { errorMessage } from "#lib/base/errors.ts";
 import { defaultPolicy } from "#ops/backup/policy.ts";
@@ -11,22 +7,16 @@ import { parseRetention } from "#ops/backup/retention.ts";
 import { parseSchedule } from "#ops/backup/schedule.ts";
 import type { BackupSettings } from "#ops/backup/settings.ts";
 import { readPassphrase, resolveDestination } from "#ops/backup/settings.ts";
-import type { SettingItem } from "#ops/config/changes.ts";
-import { singleItem } from "#ops/config/changes.ts";
 import { readInput } from "#kube/config-file/input-file.ts";
 import { digestOf, readSecret } from "#ops/config/input-files.ts";
 import { settingKeys } from "#ops/config/settings.ts";
 import { planBackups } from "#ops/backup/policy-client.ts";
-import { clusterWide } from "./cluster.ts";
-import type { SettingsGroup, PreparedGroup } from "../group.ts";
-import { unchanged } from "../group.ts";
+import { groupOf, type PreparedGroup, type SettingsGroup } from "../group.ts";
 
 const destination: SettingsGroup = {
-  ...clusterWide,
   name: "backup-to",
   keys: settingKeys.filter((key) => /^backup-(to|s3-)/.test(key)),
   prepare(values, { dataDir, warn }) {
-    if (Object.keys(values).length === 0) return unchanged;
     const { "backup-to": to, "backup-s3-credentials-file": credentials, "backup-s3-ca-file": ca } = values;
     if (to === undefined) throw new Error("this setting requires backup-to in the form s3://BUCKET/PREFIX");
     const settings: BackupSettings = {
@@ -40,56 +30,37 @@ const destination: SettingsGroup = {
     };
     const digest = digestOf([settings, credentials && readSecret(credentials, warn), ca && readInput(ca)]);
     return {
-      ...policyChange(dataDir, [{ id: "", text: to, digest }], settings),
+      ...policyChange(dataDir, settings),
+      facts: [{ id: "", text: to, digest }],
       rejection: destinationError(settings),
     };
   },
 };
 
 const retention: SettingsGroup = {
-  ...clusterWide,
-  name: "backup-keep",
-  keys: ["backup-keep"],
+  ...groupOf("backup-keep", (keep, { dataDir }) => policyChange(dataDir, { keep })),
   check: ({ "backup-keep": keep }) => keep === undefined || parseRetention(keep),
-  prepare: ({ "backup-keep": keep }, { dataDir }) =>
-    keep === undefined ? unchanged : policyChange(dataDir, singleItem(keep), { keep }),
 };
 
-const passphrase: SettingsGroup = {
-  ...clusterWide,
-  name: "backup-passphrase-file",
-  keys: ["backup-passphrase-file"],
-  prepare({ "backup-passphrase-file": file }, { dataDir }) {
-    if (file === undefined) return unchanged;
-    readPassphrase(file);
-    // A hash of the passphrase could be brute-forced, so detect changes by the file's modification time.
-    const digest = digestOf([file, statSync(file).mtimeMs]);
-    return policyChange(dataDir, [{ id: "", text: file, digest }], { passphraseFile: file });
-  },
-};
+const passphrase = groupOf("backup-passphrase-file", (file, { dataDir }) => {
+  assert(file !== undefined, "a kept setting is applied only if it has a value");
+  readPassphrase(file);
+  // A hash of the passphrase could be brute-forced, so detect changes by the file's modification time.
+  const digest = digestOf([file, statSync(file).mtimeMs]);
+  return { ...policyChange(dataDir, { passphraseFile: file }), facts: [{ id: "", text: file, digest }] };
+});
 
-/** Also remains in effect when it is removed, because retention would soon delete all volume data. */
-const volumeData: SettingsGroup = {
-  ...clusterWide,
-  name: "backup-volumes",
-  keys: ["backup-volumes"],
-  prepare: ({ "backup-volumes": volumes }, { dataDir }) =>
-    volumes === undefined ? unchanged : policyChange(dataDir, singleItem(String(volumes)), { volumes }),
-};
+const volumeData = groupOf("backup-volumes", (volumes, { dataDir }) => policyChange(dataDir, { volumes }));
 
 const schedule: SettingsGroup = {
-  ...clusterWide,
-  name: "backup-schedule",
-  keys: ["backup-schedule"],
+  ...groupOf("backup-schedule", (schedule = "off", { dataDir }) => policyChange(dataDir, { schedule })),
   check: ({ "backup-schedule": schedule = "off" }) => parseSchedule(schedule),
-  prepare: ({ "backup-schedule": schedule }, { dataDir }) =>
-    policyChange(dataDir, singleItem(schedule), { schedule: schedule ?? "off" }),
 };
 
 export const backupGroups = [destination, retention, passphrase, volumeData, schedule];
 
-function policyChange(dataDir: string, facts: SettingItem[], settings: BackupSettings): PreparedGroup {
-  return { facts, isAtomic: true, send: async () => (await planBackups(dataDir, settings)).apply() };
+function policyChange(dataDir: string, settings: BackupSettings): Partial<PreparedGroup> {
+  return { isAtomic: true, send: async () => (await planBackups(dataDir, settings)).apply() };
 }
 
 /**

@@ -1,26 +1,15 @@
 /** Defines how `trivet up` applies `mtu`: the size of the largest packet that the node's tunnels send to other nodes. */
 import type { ClusterSettings } from "#cluster/state/identity.ts";
-import { updateNodeSettings } from "#cluster/state/node-settings.ts";
 import { familiesIn } from "#kube/kinds/ip-families.ts";
 import { ipv6MtuMin, vxlanOverheadBytes } from "#network/overlay/compile-overlay.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
-import { singleItem } from "#ops/config/changes.ts";
-import type { SettingsGroup } from "../group.ts";
+import { groupOf } from "../group.ts";
 
-export const mtuGroup: SettingsGroup = {
-  name: "mtu",
-  keys: ["mtu"],
-  prepare({ mtu }, { dataDir, identity, warn }) {
-    if (mtu !== undefined && identity?.settings.cni === "none")
-      warn("mtu does not apply to the pods of another CNI plugin: set their MTU in that plugin");
-    return {
-      facts: singleItem(mtu),
-      needsRestart: true,
-      rejection: identity && mtuProblem(mtu, identity.settings),
-      write: () => updateNodeSettings(dataDir, { mtu }),
-    };
-  },
-};
+export const mtuGroup = groupOf("mtu", (mtu, { identity, warn }) => {
+  if (mtu !== undefined && identity?.settings.cni === "none")
+    warn("mtu does not apply to the pods of another CNI plugin: set their MTU in that plugin");
+  return { rejection: identity && mtuProblem(mtu, identity.settings) };
+});
 
 /** Returns the reason why a cluster with these settings cannot work with this MTU. */
 export function mtuProblem(mtu: number | undefined, settings: ClusterSettings): string | undefined {
