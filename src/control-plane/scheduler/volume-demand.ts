@@ -2,6 +2,7 @@
  * Finds volumes for WaitForFirstConsumer PVCs. Whatever does not depend on the node is decided once per pod, so a node
  * only takes the first candidate that it can reach.
  */
+import { isAllowedByClass, requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
@@ -100,10 +101,7 @@ function provisioningCheck(claim: PersistentVolumeClaim, snapshot: Snapshot): De
         )
     : undefined;
   return (labels) => {
-    const isAllowed = allowedTopologies.some(({ matchLabelExpressions = [] }) =>
-      matchLabelExpressions.every(({ key, values }) => values.includes(labels[key] ?? "")),
-    );
-    if (allowedTopologies.length > 0 && !isAllowed) return noVolumes;
+    if (!isAllowedByClass(labels, { allowedTopologies })) return noVolumes;
     const hasSpace = pools?.some(({ nodeTopology }) => matchesLabelSelector(nodeTopology, labels)) ?? true;
     return hasSpace ? undefined : "node(s) did not have enough free storage";
   };
@@ -111,10 +109,6 @@ function provisioningCheck(claim: PersistentVolumeClaim, snapshot: Snapshot): De
 
 function sizeOf(volume: PersistentVolume): number {
   return quantityValue(volume.spec.capacity?.["storage"] ?? "0");
-}
-
-function requestedBytes(claim: PersistentVolumeClaim): number {
-  return quantityValue(claim.spec.resources?.requests?.["storage"] ?? "0");
 }
 
 export function isReachable(volume: PersistentVolume, { node }: NodeInfo): boolean {

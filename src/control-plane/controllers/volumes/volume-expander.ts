@@ -2,6 +2,7 @@
  * Emits an event each time a PVC requests an expansion. All volumes belong to external drivers, whose resizers expand
  * them and write the Resizing and FileSystemResizePending conditions.
  */
+import { requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { on, record, self, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { persistentVolumeClaims, persistentVolumes } from "../kubernetes.ts";
@@ -22,7 +23,8 @@ export const volumeExpanderController: Controller = {
 function* planExpansion(view: View, key: string): Plan {
   const { namespace, name } = splitKey(key);
   const claim = view.get(persistentVolumeClaims, namespace, name);
-  if (claim === undefined || claim.status.phase !== "Bound" || requested(claim) <= capacity(claim)) return;
+  if (claim === undefined || claim.status.phase !== "Bound" || requestedBytes(claim) <= capacity(claim))
+    return;
   const volume = view.get(persistentVolumes, undefined, claim.spec.volumeName ?? "");
   if (volume === undefined || volume.spec.claimRef?.uid !== claim.metadata.uid) return;
   // Upstream warns if no in-tree plugin can expand the volume. In Trivet that applies to every volume.
@@ -36,11 +38,7 @@ function* planExpansion(view: View, key: string): Plan {
 
 /** Returns true if the request has grown, or if the PVC is seen for the first time. */
 function mayNeedExpansion(claim: PersistentVolumeClaim, old: PersistentVolumeClaim | undefined): boolean {
-  return old === undefined || requested(claim) > requested(old);
-}
-
-function requested({ spec }: PersistentVolumeClaim): number {
-  return quantityValue(spec.resources?.requests?.["storage"] ?? "0");
+  return old === undefined || requestedBytes(claim) > requestedBytes(old);
 }
 
 function capacity({ status }: PersistentVolumeClaim): number {

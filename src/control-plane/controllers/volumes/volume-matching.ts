@@ -1,4 +1,5 @@
 /** Finds the best matching PV for a PVC. */
+import { requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import type { PersistentVolume, PersistentVolumeClaim } from "../kubernetes.ts";
@@ -52,8 +53,7 @@ export function isReservedFor(volume: PersistentVolume, { metadata }: Persistent
 /** Returns the reasons why the PV does not satisfy the PVC, with upstream's messages and order. */
 export function mismatches(volume: PersistentVolume, claim: PersistentVolumeClaim): string[] {
   const problems: string[] = [];
-  if (sizeOf(volume) < quantityValue(claim.spec.resources?.requests?.["storage"] ?? "0"))
-    problems.push("requested PV is too small");
+  if (sizeOf(volume) < requestedBytes(claim)) problems.push("requested PV is too small");
   if (storageClassOf(volume) !== storageClassOf(claim)) problems.push(classMismatch);
   if ((volume.spec.volumeAttributesClassName ?? "") !== (claim.spec.volumeAttributesClassName ?? ""))
     problems.push("volumeAttributesClassName does not match");

@@ -1,4 +1,5 @@
 /** Decides which volumes of a backup are restored, into which PVCs, and on which nodes. */
+import { isAllowedByClass } from "#kube/kinds/storage/provisioning.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
@@ -13,7 +14,7 @@ import type {
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { claimKeysOfPod, isPodFinished } from "#control-plane/controllers/pod.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
-import { handleOf, isAllowedByClass, isDeleted } from "#storage/local/plan/objects.ts";
+import { handleOf, isDeleted } from "#storage/local/plan/objects.ts";
 import { describeLiveCopy, describeOmission } from "./manifest.ts";
 import type { Manifest, SavedVolume } from "./manifest.ts";
 import type { RestoreRequest } from "./restore-request.ts";
@@ -92,7 +93,9 @@ export function planRestore(manifest: Manifest, view: RestoreView, request: Rest
       const className = keyOf(step.storageClass);
       const node = (requested === undefined ? [handleOf(step.volume)?.node, ...fallbacks] : [requested])
         .flatMap((name) => view.nodes.filter((each) => keyOf(each) === name))
-        .filter((each) => requested !== undefined || isAllowedByClass(each, step.storageClass))
+        .filter(
+          (each) => requested !== undefined || isAllowedByClass(each.metadata.labels, step.storageClass),
+        )
         .find((each) => freeBytes(view, each, step) > -Infinity);
       const subject =
         requested === undefined
@@ -195,7 +198,7 @@ function emptiestNode(
 ): string | undefined {
   const candidates = view.nodes.filter(isSchedulable).map((node) => {
     const free = group.map((step) =>
-      isAllowedByClass(node, step.storageClass) ? freeBytes(view, node, step) : -Infinity,
+      isAllowedByClass(node.metadata.labels, step.storageClass) ? freeBytes(view, node, step) : -Infinity,
     );
     const plannedBytes = earlier.reduce((sum, step) => sum + (step.node === node ? step.sizeBytes : 0), 0);
     return { name: keyOf(node), bytes: Math.min(...free) - plannedBytes };

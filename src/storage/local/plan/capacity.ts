@@ -3,6 +3,7 @@
  * returns a node's free capacity. A node is queried after events that can change its capacity, and is polled only while
  * a pending PVC does not fit on it.
  */
+import { requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { isAddonEnabled, isAddonsConfigChange } from "#control-plane/controllers/addons.ts";
 import {
   create,
@@ -34,7 +35,7 @@ import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import { driverName } from "./calls.ts";
 import { callNode, backoff, hostnameLabel, hostnameOf, nodeChanged, retryWithBackoff } from "./nodes.ts";
-import { handleOf, localClassOf, requestedBytes, selectedNodeAnnotation, unboundClaims } from "./objects.ts";
+import { handleOf, localClassOf, selectedNodeAnnotation, unboundClaims } from "./objects.ts";
 import { mebibyte, parsePlacement, formatVolumeSize } from "./placement.ts";
 
 const namespace = "kube-system";

@@ -3,6 +3,7 @@
  * external-resizer. This is a step of the controller in `volume-lifecycle.ts`. A `Plan` is a generator that yields API
  * requests for the controller runtime to execute.
  */
+import { requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { findCondition, setCondition } from "#control-plane/controllers/conditions.ts";
 import { keyOf, record, requeueAfter, update, updateStatus } from "#control-plane/controllers/controller.ts";
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
@@ -13,7 +14,6 @@ import { quantityValue } from "#kube/kinds/quantity.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Handle } from "./calls.ts";
 import { callNode, retryWithBackoff } from "./nodes.ts";
-import { requestedBytes } from "./objects.ts";
 import { formatVolumeSize } from "./placement.ts";
 import type { LeaderHooks } from "../replication-hooks.ts";
 

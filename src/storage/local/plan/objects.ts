@@ -6,7 +6,6 @@ import { keyOf, patch } from "#control-plane/controllers/controller.ts";
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
 import { persistentVolumeClaims, storageClasses } from "#control-plane/controllers/kubernetes.ts";
 import type {
-  Node,
   PersistentVolume,
   PersistentVolumeClaim,
   Resource,
@@ -14,7 +13,6 @@ import type {
 } from "#control-plane/controllers/kubernetes.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { quantityValue } from "#kube/kinds/quantity.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { driverName, parseHandle } from "./calls.ts";
 import type { Handle } from "./calls.ts";
@@ -48,10 +46,6 @@ export function unboundClaims(view: View, namespace?: string): PersistentVolumeC
 
 export function keysOfUnboundClaims(_changed: object, view: View): string[] {
   return unboundClaims(view).map(keyOf);
-}
-
-export function requestedBytes({ spec }: PersistentVolumeClaim): number {
-  return quantityValue(spec.resources?.requests?.["storage"] ?? "0");
 }
 
 /** Returns whether the PVC is a pod's generic ephemeral volume. Other PVCs can have a pod as their owner too. */
@@ -107,13 +101,4 @@ export function shouldReclaim(volume: PersistentVolume): boolean {
   const { claimRef, persistentVolumeReclaimPolicy: policy } = volume.spec;
   const isReleased = volume.status.phase === "Released" && claimRef?.uid !== undefined;
   return isReleased && policy === "Delete" && isProvisioned(volume);
-}
-
-export function isAllowedByClass({ metadata }: Node, { allowedTopologies = [] }: StorageClass): boolean {
-  return (
-    allowedTopologies.length === 0 ||
-    allowedTopologies.some(({ matchLabelExpressions = [] }) =>
-      matchLabelExpressions.every(({ key, values }) => values.includes(metadata.labels?.[key] ?? "")),
-    )
-  );
 }

@@ -2,6 +2,7 @@
  * Provisions a volume for each PVC of a local StorageClass, on the node that the scheduler selected. While a node may
  * hold data that no PersistentVolume refers to yet, a finalizer on the PVC prevents that data from leaking.
  */
+import { isAllowedByClass, requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { isAddonEnabled, isAddonsConfigChange } from "#control-plane/controllers/addons.ts";
 import {
   create,
@@ -36,12 +37,10 @@ import type { Handle, Placement } from "./calls.ts";
 import { enforcementEvent, persistentVolumeOf, volumeNameOf } from "./new-volume.ts";
 import { callNode, backoff, nodeChanged, retryWithBackoff } from "./nodes.ts";
 import {
-  isAllowedByClass,
   isDeleted,
   keysOfUnboundClaims,
   localClassOf,
   updateMetadata,
-  requestedBytes,
   selectedNodeAnnotation,
 } from "./objects.ts";
 import { parsePlacement } from "./placement.ts";
@@ -248,7 +247,7 @@ function chooseNode(
       (node) =>
         isNodeReady(node) &&
         capacityOf(node) >= requestedBytes(claim) &&
-        isAllowedByClass(node, storageClass),
+        isAllowedByClass(node.metadata.labels, storageClass),
     );
   const consumer = scheduledConsumer(view, claim);
   if (consumer !== undefined) return fitting.map(keyOf).find((name) => name === consumer.spec.nodeName);

@@ -1,4 +1,5 @@
 /** Ranks the nodes that could store a volume's second copy. */
+import { isAllowedByClass } from "#kube/kinds/storage/provisioning.ts";
 import { isAddonEnabled } from "#control-plane/controllers/addons.ts";
 import { findCondition } from "#control-plane/controllers/conditions.ts";
 import { find, keyOf } from "#control-plane/controllers/controller.ts";
@@ -14,7 +15,6 @@ import type { CopyReport } from "#kube/kinds/storage/replicated-volume.ts";
 import type { NodeCondition } from "#kube/kinds/types/core-v1.d.ts";
 import { replicationCondition } from "#kube/contracts/conditions.ts";
 import { failureDomainOf } from "#kube/contracts/node-identity.ts";
-import { isAllowedByClass } from "#storage/local/plan/objects.ts";
 import { volumeIdOf } from "./context.ts";
 import type { VolumeContext } from "./context.ts";
 import { replicatedVolumes } from "./resources.ts";
@@ -92,7 +92,7 @@ export function nodeCheckFor(all: readonly Node[], primary: string, storageClass
     if (!isNodeReady(node)) return `${subject} is not ready`;
     if (support?.status === "False") return support.message;
     if (node.spec.unschedulable) return `${subject} is cordoned`;
-    if (storageClass && !isAllowedByClass(node, storageClass))
+    if (storageClass && !isAllowedByClass(node.metadata.labels, storageClass))
       return `${subject} is outside the class's allowedTopologies`;
     if (takenDomain !== undefined && failureDomainOf(node) === takenDomain)
       return `${subject} is in the same failure domain`;
