@@ -15,6 +15,7 @@ import {
 import { availableParallelism } from "node:os";
 import * as v from "valibot";
 
+import { succeeds } from "#lib/base/errors.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { type IpFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
@@ -73,7 +74,9 @@ export function growConntrackTable(
   const max = Math.max(32_768 * cores, 131_072);
   for (const [name, minimum] of Object.entries({ buckets: max / 4, max })) {
     const path = `${directory}/nf_conntrack_${name}`;
-    if (isWritable(path) && Number(read(path)) < minimum) writeFileSync(path, String(minimum));
+    // The kernel may lack the memory for a larger table, and the network works without one.
+    if (isWritable(path) && Number(read(path)) < minimum)
+      succeeds(() => writeFileSync(path, String(minimum)));
   }
 }
 
