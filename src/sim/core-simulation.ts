@@ -205,10 +205,11 @@ export class CoreSimulation {
       this.#runUntil(this.time.nowMs + 500);
       const leader = this.leader();
       if (leader?.node === undefined) continue;
-      if (targetIndex === undefined) {
+      targetIndex ??= leader.node.member.log.lastIndex + 1;
+      // The leader rejects proposals until it has applied its backlog.
+      if (leader.node.member.log.lastIndex < targetIndex) {
         this.#counter++;
         this.#propose(leader);
-        targetIndex = this.#invariants.maxCommitted + 1;
       }
       if (this.#hasReached(targetIndex, leader)) return;
     }

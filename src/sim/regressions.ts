@@ -19,6 +19,7 @@ export const regressions: Record<"core" | "replica", Regression[]> = {
     { seed: 326, description: "a removed leader with a longer log blocked all elections" },
     { seed: 405, description: "a demoted leader with a longer log blocked all elections" },
     { seed: 427, description: "the applied index exceeded the flushed commit index after a restart" },
+    { seed: 5139, description: "the simulation waited for a proposal that the leader had rejected" },
   ],
   replica: [
     { seed: 13, description: "the remains of a torn batch were treated as corruption after later appends" },
