@@ -15,8 +15,7 @@ import {
 import { availableParallelism } from "node:os";
 import * as v from "valibot";
 
-import { succeeds } from "#lib/base/errors.ts";
-import { hasCode } from "#lib/base/errors.ts";
+import { hasCode, succeeds } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { type IpFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { parseJson } from "#lib/base/validate.ts";
