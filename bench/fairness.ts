@@ -10,7 +10,7 @@ import { once } from "node:events";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { issueCertificate } from "#cluster/pki/certificates.ts";
-import { readAuthorities } from "#cluster/pki/pki.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import type { Credentials } from "../scripts/kubeconfig.ts";
 import { Connections, type Request } from "./api/connections.ts";
 import type { FloodOptions, FloodCounts } from "./api/flood.ts";

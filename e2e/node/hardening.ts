@@ -12,7 +12,7 @@ import { responseTo } from "#lib/http/request.ts";
 import { readText } from "#ops/admin-client/management-client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
-import { readAuthorities } from "#cluster/pki/pki.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { defaultPorts } from "#cluster/state/defaults.ts";
 import { eventRate } from "#apiserver/flowcontrol/event-rate.ts";
 import { Kubectl, must, waitFor } from "../harness/harness.ts";

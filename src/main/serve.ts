@@ -119,7 +119,7 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
   }
   if (identity.role === "witness") return (await import("./roles/witness.ts")).startWitness(node);
   const { openDatastore } = await import("./components/datastore.ts");
-  const { pki, opening } = await openDatastore(dataDir, identity, logger, apiOnly);
+  const { currentPki, opening } = await openDatastore(dataDir, identity, logger, apiOnly);
   const [{ startControlPlane }, replica] = await Promise.all([import("./roles/control-plane.ts"), opening]);
   lifecycle.add("datastore", { close: () => replica.stop() });
   return startControlPlane({
@@ -128,7 +128,7 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
     apiPort: port ?? identity.ports.api,
     mesh,
     replica,
-    currentPki: { pki },
+    currentPki,
   });
 }
 

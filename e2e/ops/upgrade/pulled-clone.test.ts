@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { version } from "#lib/base/version.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { readAuthorities } from "#cluster/pki/pki.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { findNode, runningVersion } from "#ops/service/process-control.ts";
 import { connectToUpgradeEndpoint, issueCredentials } from "#ops/upgrade/endpoint-client.ts";

@@ -12,7 +12,7 @@ import { keysOnDisk, restoreDataKeys, withDecrypt } from "./offline.ts";
 import { silentLogger, secrets, TestCluster } from "./encryption.test-support.ts";
 import { allowDiscardingKeys, defaultKeyPath, KeyFiles } from "./own/key-files.ts";
 import { readKeyring, recipientOf, requestKeys } from "./own/keyring.ts";
-import { nodeKeyOf, randomSecret } from "./own/node-key.ts";
+import { nodeKeyOf, randomSecret } from "#lib/crypto/sealed-box.ts";
 
 test("a new cluster encrypts only Secrets, and stores no Secret or key in plaintext", async (t) => {
   const cluster = new TestCluster(t);

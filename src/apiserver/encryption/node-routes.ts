@@ -1,7 +1,7 @@
 /** Connects encryption at rest to a node's management API: its route, the secrets for backups, and status warnings. */
 import { existsSync } from "node:fs";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
-import type { NodePki } from "#cluster/pki/pki.ts";
+import type { CurrentPki } from "#cluster/pki/current-pki.ts";
 import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { json, requireAdministrator } from "#cluster/state/management-route.ts";
 import type { HttpRoute } from "#lib/base/http.ts";
@@ -15,10 +15,10 @@ export function encryptionRoute(encryption: Encryption): HttpRoute {
   return { prefix: "/trivet/v1/encryption", handler };
 }
 
-export function backupSecrets({ authorities }: NodePki, { keys }: Encryption): BackupOptions["secrets"] {
+export function backupSecrets(currentPki: CurrentPki, { keys }: Encryption): BackupOptions["secrets"] {
   return async (unconfirmed) => {
     if (!unconfirmed) await keys.refresh();
-    return { authorities, encryptionKeys: await keys.dataKeys() };
+    return { authorities: currentPki.pki.trust.settled, encryptionKeys: await keys.dataKeys() };
   };
 }
 

@@ -6,7 +6,7 @@
 import { randomBytes, scrypt } from "node:crypto";
 import { StatusError } from "#lib/base/errors.ts";
 import { BufferedStreamReader } from "#cluster/recovery/backup.ts";
-import { decryptGcm, encryptGcm } from "./aes-gcm.ts";
+import { decryptGcm, encryptGcm } from "#lib/crypto/aes-gcm.ts";
 
 type Write = (bytes: Uint8Array) => Promise<void>;
 

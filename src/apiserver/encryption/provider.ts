@@ -1,4 +1,6 @@
 /** The interface of an encryption provider. A stored value's prefix identifies the provider that wrote it. */
+import { createSecretKey } from "node:crypto";
+import { decryptGcm, encryptGcm } from "#lib/crypto/aes-gcm.ts";
 
 export interface Provider {
   /** Has upstream's format, such as "k8s:enc:aesgcm:v1:NAME:". Empty for plaintext values. */
@@ -43,4 +45,14 @@ export function providerNameIn(value: Uint8Array): string {
 
 function startsWith(value: Uint8Array, prefix: Buffer): boolean {
   return prefix.every((byte, index) => value[index] === byte);
+}
+
+/** Authenticates the datastore key, so that a value cannot be decrypted after it is moved to another key. */
+export function gcmProvider(prefix: string, bytes: Uint8Array): Provider {
+  const secret = createSecretKey(bytes);
+  return {
+    prefix: Buffer.from(prefix),
+    encrypt: (plain, key) => encryptGcm(secret, plain, key),
+    decrypt: (body, key) => decryptGcm(secret, body, key),
+  };
 }

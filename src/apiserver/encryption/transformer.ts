@@ -3,9 +3,8 @@
  * the resources that it names; otherwise Secrets use the cluster-managed key. Does not access the datastore or files.
  */
 import type { MetricFamily } from "#lib/base/exposition.ts";
-import { gcmProvider } from "./aes-gcm.ts";
 import type { Provider } from "./provider.ts";
-import { bodyFor, identity, isEncrypted, usesClusterKey, providerNameIn } from "./provider.ts";
+import { bodyFor, gcmProvider, identity, isEncrypted, usesClusterKey, providerNameIn } from "./provider.ts";
 
 /** The cluster-managed data keys in base64, by ID. */
 export type DataKeys = Readonly<Record<string, string>>;

@@ -22,7 +22,7 @@ export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki
       user: "kubernetes-admin",
       server,
       moreServers: Object.fromEntries(nodeServers.length > 1 || address !== undefined ? nodeServers : []),
-      ca: pki.authorities.cluster.certificate,
+      ca: pki.trust.bundles.cluster,
       cert: pki.admin.certificate,
       key: pki.admin.key,
     });

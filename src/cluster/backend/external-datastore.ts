@@ -4,6 +4,7 @@
  * with a pointer to etcd's own tools.
  */
 import { createHash } from "node:crypto";
+import { firstClusterCertificate } from "#cluster/pki/authorities.ts";
 import { hasReason, StatusError } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
@@ -25,7 +26,7 @@ export async function openExternalDatastore(
   pki: NodePki,
   logger: Logger,
 ): Promise<ReplicaHandle> {
-  const clusterId = digest(pki.authorities.cluster.certificate);
+  const clusterId = digest(firstClusterCertificate(pki.trust.signer));
   const memberId = memberIdOf(identity.name);
   const { endpoints, prefix, ca, cert, key } = settings;
   const backend = await EtcdBackend.open({

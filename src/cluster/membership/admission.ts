@@ -15,7 +15,7 @@ import type { ClusterSettings } from "#cluster/state/identity.ts";
 import { bindNodeName, holderOf, memberGroupOf } from "#cluster/pki/node-credentials.ts";
 import type { TaintedNodes } from "#cluster/state/node-taints.ts";
 import { checkTaints, recordOwnedTaints } from "#cluster/state/node-taints.ts";
-import type { Authorities } from "#cluster/pki/pki.ts";
+import type { Authorities } from "#cluster/pki/authorities.ts";
 import { requirePrimaryFamily } from "#cluster/state/ranges.ts";
 import type { HostDirectory } from "#cluster/state/reserved-hosts.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";

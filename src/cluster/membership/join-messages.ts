@@ -4,7 +4,7 @@
  * quorum.
  */
 import * as v from "valibot";
-import { authoritiesSchema } from "#cluster/pki/pki.ts";
+import { authoritiesSchema } from "#cluster/pki/authorities.ts";
 import { clusterSettingsSchema, joinGrantSchema } from "#cluster/state/identity.ts";
 import { nodeTaintSchema } from "#cluster/state/node-taints.ts";
 import { nodeRoleSchema } from "#cluster/state/token.ts";

@@ -5,7 +5,7 @@ import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Member } from "./admission.ts";
 import { createManagement } from "./management.ts";
 import type { NodeTaint } from "#cluster/state/node-taints.ts";
-import { createAuthorities } from "#cluster/pki/pki.ts";
+import { createAuthorities } from "#cluster/pki/authorities.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
 import type { JoinRequest } from "./join-messages.ts";
 

@@ -16,6 +16,8 @@ const warnDays = 365;
 
 /** Creates a self-signed CA. Generates a key unless one is given. */
 export const createAuthority = inSigningProcess("createAuthority");
+/** Signs the certificate of one CA with another CA. */
+export const crossSign = inSigningProcess("crossSign");
 /** Generates a key and a certificate signed by the CA. */
 export const issueCertificate = inSigningProcess("issue");
 /**

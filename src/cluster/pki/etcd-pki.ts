@@ -10,7 +10,8 @@ import { assert } from "#lib/base/assert.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import { createAuthority } from "./certificates.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
-import { ensureLeaf, keyAndCertificateSchema } from "./pki.ts";
+import { ensureLeaf } from "./pki.ts";
+import { keyAndCertificateSchema } from "./authorities.ts";
 import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 
 /** The CA's datastore key, which is not accessible through the Kubernetes API. */

@@ -3,47 +3,22 @@
  * its own leaf certificates. It reissues them when they are about to expire or its addresses change. A worker holds
  * only the CA certificate and its own key pair.
  */
-import { createPrivateKey, generateKeyPairSync, X509Certificate } from "node:crypto";
-import { join } from "node:path";
-import * as v from "valibot";
-import { FatalError } from "#lib/base/errors.ts";
+import { isValidPem, mustRead, pkiPath, readKeyPair, requireValidFiles, writeKeyPair } from "./files.ts";
+import { readTrust, writePemFiles } from "./key-state.ts";
+import type { Trust } from "./trust.ts";
 import { nthAddressInCidr, familiesIn } from "#kube/kinds/ip-families.ts";
-import { earliestTimeMs } from "#cluster/state/clock-problems.ts";
 import { readApiServers } from "#cluster/state/api-servers.ts";
-import {
-  keyMatchesCertificate,
-  certificateCovers,
-  createAuthority,
-  needsRenewal,
-  issueCertificate,
-} from "./certificates.ts";
+import { keyMatchesCertificate, certificateCovers, needsRenewal, issueCertificate } from "./certificates.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { memberGroupOf } from "./node-credentials.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 
-const authorityDays = 3650;
 export const leafDays = 365;
 
-export const keyAndCertificateSchema = v.object({ key: v.string(), certificate: v.string() });
-
-/** The secrets that all control-plane nodes of a cluster share. */
-export const authoritiesSchema = v.object({
-  /** Signs the certificates of API servers, kubelets and API clients. */
-  cluster: keyAndCertificateSchema,
-  /**
-   * Signs the peer certificates of the Raft datastore's replicas. It is separate so that no API client can impersonate
-   * a replica.
-   */
-  peer: keyAndCertificateSchema,
-  /** RSA private key (PEM) that signs service-account tokens. */
-  serviceAccountKey: v.string(),
-});
-export type Authorities = v.InferOutput<typeof authoritiesSchema>;
-
 export interface NodePki {
-  authorities: Authorities;
+  trust: Trust;
   apiServer: KeyAndCertificate;
   /** The API server's client certificate for requests to kubelets. */
   apiClient: KeyAndCertificate;
@@ -53,58 +28,10 @@ export interface NodePki {
   admin: KeyAndCertificate;
 }
 
-/** Advice for a missing or corrupt key file. */
-const recoveryAdvice =
-  'restore the keys from a backup ("trivet restore FILE --keys-only --yes"), or, if the cluster has other nodes, ' +
-  'run "trivet reset --yes --keep-volumes" and join again';
-
 /** The common name of the API server's serving certificate. */
 export const apiServerName = "kube-apiserver";
 /** The common name of the API server's kubelet client certificate. */
 const apiClientName = "trivet:api-server";
-
-export async function createAuthorities(): Promise<Authorities> {
-  const { privateKey } = generateKeyPairSync("rsa", { modulusLength: 2048 });
-  // A machine without a hardware clock can start in 1970.
-  const validDays = authorityDays + Math.max(0, earliestTimeMs - Date.now()) / 86_400_000;
-  return {
-    cluster: await createAuthority("trivet-ca", validDays),
-    peer: await createAuthority("trivet-peer-ca", validDays),
-    serviceAccountKey: privateKey.export({ format: "pem", type: "pkcs8" }).toString(),
-  };
-}
-
-export function writeAuthorities(dataDir: string, authorities: Authorities): void {
-  writeKeyPair(dataDir, "ca", authorities.cluster);
-  writeKeyPair(dataDir, "peer-ca", authorities.peer);
-  writeFileAtomicSync(pkiPath(dataDir, "service-account.key"), authorities.serviceAccountKey);
-}
-
-/** Throws FatalError when a file is missing or corrupt. */
-export function readAuthorities(dataDir: string): Authorities {
-  requireValidFiles(dataDir, ["ca.crt", "ca.key", "peer-ca.crt", "peer-ca.key", "service-account.key"]);
-  return {
-    cluster: readKeyPair(dataDir, "ca"),
-    peer: readKeyPair(dataDir, "peer-ca"),
-    serviceAccountKey: mustRead(pkiPath(dataDir, "service-account.key")),
-  };
-}
-
-function requireValidFiles(dataDir: string, files: readonly string[]): void {
-  for (const path of files.map((file) => pkiPath(dataDir, file)))
-    if (!isValidPem(path, mustRead(path)))
-      throw new FatalError("badDataDir", `${path} is corrupt; ${recoveryAdvice}`);
-}
-
-function isValidPem(path: string, text: string): boolean {
-  try {
-    if (path.endsWith(".key")) createPrivateKey(text);
-    else new X509Certificate(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 /** Returns the default SANs of the API server's certificate. */
 export function apiServerHosts(identity: NodeIdentity): string[] {
@@ -139,7 +66,8 @@ export async function ensureNodePki(
   nowMs: number,
   force = false,
 ): Promise<NodePki> {
-  const authorities = readAuthorities(dataDir);
+  const trust = readTrust(dataDir);
+  writePemFiles(dataDir, trust);
   const leaf = (
     file: string,
     authority: KeyAndCertificate,
@@ -149,12 +77,12 @@ export async function ensureNodePki(
     usages: CertificateRequest["usages"],
   ) =>
     ensureLeaf(pkiPath(dataDir, file), authority, { commonName, organizations, hosts, usages }, nowMs, force);
-  const { cluster, peer } = authorities;
+  const { cluster, peer } = trust.signer;
   const apiHosts = [...new Set([...apiServerHosts(identity), ...extraApiSans(dataDir)])];
   const nodeHosts = [identity.name, identity.address];
   const nodeGroups = ["system:nodes", memberGroupOf(identity.grant?.member.id)];
   return {
-    authorities,
+    trust,
     apiServer: await leaf("api-server", cluster, apiServerName, [], apiHosts, ["server"]),
     apiClient: await leaf("api-client", cluster, apiClientName, ["system:masters"], [], ["client"]),
     agent: await leaf("agent", cluster, `system:node:${identity.name}`, nodeGroups, nodeHosts, [
@@ -242,29 +170,7 @@ export function readAuthorityCertificate(dataDir: string, leaf: "agent" | "api-s
 
 /** Throws FatalError "badDataDir" if a file that the node cannot recreate is missing or corrupt. */
 export function checkPki(dataDir: string, role: NodeIdentity["role"]): void {
-  if (role === "control-plane") readAuthorities(dataDir);
+  if (role === "control-plane") readTrust(dataDir);
   else if (role === "worker") requireValidFiles(dataDir, ["ca.crt", "agent.crt", "agent.key"]);
   else requireValidFiles(dataDir, ["peer-ca.crt", "peer.crt", "peer.key"]);
-}
-
-function pkiPath(dataDir: string, file: string): string {
-  return join(dataDir, "pki", file);
-}
-
-function writeKeyPair(dataDir: string, name: string, pair: KeyAndCertificate): void {
-  writeFileAtomicSync(pkiPath(dataDir, `${name}.key`), pair.key);
-  writeFileAtomicSync(pkiPath(dataDir, `${name}.crt`), pair.certificate);
-}
-
-function readKeyPair(dataDir: string, name: string): KeyAndCertificate {
-  return {
-    key: mustRead(pkiPath(dataDir, `${name}.key`)),
-    certificate: mustRead(pkiPath(dataDir, `${name}.crt`)),
-  };
-}
-
-function mustRead(path: string): string {
-  const text = readIfExists(path);
-  if (text !== undefined) return text;
-  throw new FatalError("badDataDir", `${path} is missing; ${recoveryAdvice}`);
 }

@@ -9,6 +9,8 @@ import { join } from "node:path";
 import { connect, createServer as createTlsServer } from "node:tls";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { CurrentPki } from "./current-pki.ts";
+import { readAuthorities } from "./key-state.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
@@ -19,7 +21,6 @@ import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
 import { ensureNodePki } from "./pki.ts";
-import type { NodePki } from "./pki.ts";
 import { renewWitnessCertificate, signWitnessCertificate } from "./witness-certificates.ts";
 import { SimulatedTime } from "#sim/simulated-time.ts";
 import { startNodeEtcdApi } from "#main/components/etcd-api.ts";
@@ -34,7 +35,7 @@ const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 test("a running node renews its certificates 90 days before expiry, and new connections use them", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t);
-  const currentPki = { pki: await ensureNodePki(dataDir, identity, startMs) };
+  const currentPki = new CurrentPki(await ensureNodePki(dataDir, identity, startMs));
   const first = currentPki.pki;
   const server = createTlsServer({ cert: apiChain(first), key: first.apiServer.key });
   await new Promise<void>((resolve) => {
@@ -42,33 +43,16 @@ test("a running node renews its certificates 90 days before expiry, and new conn
   });
   t.after(() => server.close());
   const { port } = server.address() as AddressInfo;
-  const installed: { agent?: string; peer?: string; kubeconfig?: NodePki } = {};
-  const renew = (nowMs: number): Promise<string[]> =>
-    renewNodeCertificates(
-      {
-        dataDir,
-        identity,
-        currentPki,
-        api: { setCertificate: (cert, key) => server.setSecureContext({ cert, key }) },
-        replica: { setTls: async ({ cert }) => void (installed.peer = cert) },
-        components: {
-          setAgentCertificate: ({ certificate }) => (installed.agent = certificate),
-        },
-        writeKubeconfig: (pki) => (installed.kubeconfig = pki),
-      },
-      nowMs,
-    );
+  currentPki.onChange((pki) => server.setSecureContext({ cert: apiChain(pki), key: pki.apiServer.key }));
+  const renew = (nowMs: number) => renewNodeCertificates({ dataDir, identity, currentPki }, nowMs);
 
   assert.deepEqual(await renew(startMs + 270 * dayMs), []);
-  assert.deepEqual(installed, {});
+  assert.equal(currentPki.pki, first);
   const laterMs = startMs + 280 * dayMs;
   assert.deepEqual(await renew(laterMs), ["apiServer", "apiClient", "agent", "peer", "admin"]);
   const served = await servedCertificate(port);
   assert.equal(served, currentPki.pki.apiServer.certificate);
   assert.notEqual(served, first.apiServer.certificate);
-  assert.equal(installed.agent, currentPki.pki.agent.certificate);
-  assert.equal(installed.peer, currentPki.pki.peer.certificate);
-  assert.equal(installed.kubeconfig, currentPki.pki);
   assert.ok(daysLeft(currentPki.pki.peer.certificate, laterMs) > 360);
   assert.deepEqual(await renew(laterMs + dayMs), []);
 });
@@ -76,23 +60,15 @@ test("a running node renews its certificates 90 days before expiry, and new conn
 test("the next renewal installs a certificate that failed to install", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t);
-  const currentPki = { pki: await ensureNodePki(dataDir, identity, startMs) };
+  const currentPki = new CurrentPki(await ensureNodePki(dataDir, identity, startMs));
   let failures = 1;
-  const options = {
-    dataDir,
-    identity,
-    currentPki,
-    api: { setCertificate: () => undefined },
-    replica: {
-      setTls: async () => {
-        if (failures-- > 0) throw new StatusError("ServiceUnavailable", "the replica is stopped for a drill");
-      },
-    },
-    writeKubeconfig: () => undefined,
-  };
+  currentPki.onChange(() => {
+    if (failures-- > 0) throw new StatusError("ServiceUnavailable", "the replica is stopped for a drill");
+  });
+  const options = { dataDir, identity, currentPki };
   await assert.rejects(renewNodeCertificates(options, startMs + 280 * dayMs));
-  const renewed = await renewNodeCertificates(options, startMs + 281 * dayMs);
-  assert.ok(renewed.includes("peer"));
+  await renewNodeCertificates(options, startMs + 281 * dayMs);
+  assert.ok(currentPki.isInstalled);
   assert.equal(failures, -1);
 });
 
@@ -118,7 +94,6 @@ test("reissues a key and a certificate that do not match", async (t) => {
 test("the etcd API serves its renewed certificate", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t, await freePort());
-  const pki = await ensureNodePki(dataDir, identity, startMs);
   const replica = {
     backend: new MemoryBackend(),
     clusterId: "1",
@@ -129,7 +104,7 @@ test("the etcd API serves its renewed certificate", async (t) => {
   const etcdApi = await startNodeEtcdApi({
     dataDir,
     identity,
-    secrets: async () => pki,
+    secrets: async () => ({ authorities: readAuthorities(dataDir) }),
     replica,
     logger: silentLogger,
   });
@@ -150,7 +125,9 @@ test("the etcd API serves its renewed certificate", async (t) => {
 test("a worker renews its certificate by authenticating with the current one, and keeps its key", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t);
-  const { authorities } = await ensureNodePki(dataDir, identity, startMs);
+  const {
+    trust: { signer: authorities },
+  } = await ensureNodePki(dataDir, identity, startMs);
   const { key, request } = await createRequest("system:node:w1");
   const renewalRequest = { address: "10.0.0.9", certificateRequest: request };
   const certificate = await signAgentCertificate(
@@ -201,7 +178,7 @@ test("a witness renews its certificate on any control-plane node, and other call
   const laterMs = startMs + 300 * dayMs;
   const { dataDir, identity } = await newNode(t);
   const node = await ensureNodePki(dataDir, identity, startMs);
-  const { peer } = node.authorities;
+  const { peer } = node.trust.signer;
   const witness = { name: "w1", address: "10.0.0.9" };
   const { key, request } = await createRequest(witness.name);
   const renewalRequest = { address: witness.address, certificateRequest: request };
@@ -210,7 +187,7 @@ test("a witness renews its certificate on any control-plane node, and other call
   const members = [{ name: "w1" }];
   const options = {
     backend: new MemoryBackend(),
-    authorities: node.authorities,
+    authorities: node.trust.signer,
     membership: { members: async () => members },
     nowMs: () => laterMs,
   };
@@ -261,7 +238,9 @@ test("a witness renews its certificate on any control-plane node, and other call
 test("warns a year before a CA expires", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t);
-  const { authorities } = await ensureNodePki(dataDir, identity, startMs);
+  const {
+    trust: { signer: authorities },
+  } = await ensureNodePki(dataDir, identity, startMs);
   const expiring = { "the authority": { certificate: authorities.peer.certificate, advice: "do this" } };
   assert.deepEqual(expiryWarnings(expiring, startMs), []);
   assert.deepEqual(expiryWarnings(expiring, startMs + 3_349.5 * dayMs), [

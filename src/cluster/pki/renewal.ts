@@ -1,4 +1,7 @@
 /** Renews the certificates of a running control-plane node, and installs them in every component that uses them. */
+import { servedCrossCertificates } from "./authorities.ts";
+import type { CurrentPki } from "./current-pki.ts";
+import { isBefore } from "./phases.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { publishApiSans } from "#cluster/state/reserved-hosts.ts";
 import type { NodePki } from "./pki.ts";
@@ -7,24 +10,12 @@ import type { ReplicaHandle } from "#datastore/replica/types.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { reclaimNodeName } from "./node-credentials.ts";
 import type { Renew } from "./renewal-schedule.ts";
-import type { KeyAndCertificate } from "./signing.ts";
-
-/** Holds the certificates in use. Clients read it for each new connection. */
-export interface CurrentPki {
-  pki: NodePki;
-}
 
 export interface NodeRenewalOptions {
   dataDir: string;
   identity: NodeIdentity;
   currentPki: CurrentPki;
-  api: { setCertificate(cert: string, key: string): void };
-  replica: Pick<ReplicaHandle, "setTls">;
   etcdApi?: { renew(nowMs: number): Promise<boolean> };
-  /** Absent if the node runs only the API server. */
-  components?: { setAgentCertificate(renewed: KeyAndCertificate): void } | undefined;
-  /** Writes the administrator's kubeconfig. */
-  writeKubeconfig(pki: NodePki): void;
 }
 
 const leaves = ["apiServer", "apiClient", "agent", "peer", "admin"] as const;
@@ -59,31 +50,29 @@ export async function renewNodeCertificates(
   nowMs: number,
   force = false,
 ): Promise<string[]> {
-  const { currentPki, api, replica, components, etcdApi } = options;
+  const { currentPki, etcdApi } = options;
   const next = await ensureNodePki(options.dataDir, options.identity, nowMs, force);
   const renewed: string[] = leaves.filter(
     (leaf) => next[leaf].certificate !== currentPki.pki[leaf].certificate,
   );
-  if (renewed.length > 0) {
-    api.setCertificate(apiChain(next), next.apiServer.key);
-    components?.setAgentCertificate(next.agent);
-    options.writeKubeconfig(next);
-    await replica.setTls(peerTls(next));
-    // Update this last, so that the next renewal retries if an installation above failed.
-    currentPki.pki = next;
-  }
+  const hasAdvanced = isBefore(currentPki.pki.trust.position, next.trust.position);
+  if (renewed.length > 0 || hasAdvanced || !currentPki.isInstalled) await currentPki.replace(next);
   return (await etcdApi?.renew(nowMs)) === true ? [...renewed, "etcdApi"] : renewed;
 }
 
 /** Returns the serving chain. It includes the CA certificate, so that a joining node can check its fingerprint. */
 export function apiChain(pki: NodePki): string {
-  return pki.apiServer.certificate + pki.authorities.cluster.certificate;
+  return (
+    pki.apiServer.certificate +
+    servedCrossCertificates(pki.trust.signer) +
+    pki.trust.signer.cluster.certificate
+  );
 }
 
 export function peerTls(pki: NodePki): { ca: string; cert: string; key: string } {
-  return { ca: pki.authorities.peer.certificate, cert: pki.peer.certificate, key: pki.peer.key };
+  return { ca: pki.trust.bundles.peer, cert: pki.peer.certificate, key: pki.peer.key };
 }
 
 export function clusterTls(pki: NodePki, leaf: "apiServer" | "apiClient") {
-  return { ca: pki.authorities.cluster.certificate, cert: pki[leaf].certificate, key: pki[leaf].key };
+  return { ca: pki.trust.bundles.cluster, cert: pki[leaf].certificate, key: pki[leaf].key };
 }

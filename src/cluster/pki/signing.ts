@@ -14,7 +14,7 @@ const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as con
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this much to tolerate clock skew between nodes. */
 const clockSkewMs = 5 * 60 * 1000;
-/** A CA cannot be replaced, so its validity must not depend on the clock being correct at its creation. */
+/** A CA's validity must not depend on the clock being correct at its creation. */
 const authorityBackdateMs = 30 * dayMs;
 
 /** Creates a self-signed CA. Generates a key unless one is given. */
@@ -42,6 +42,24 @@ export async function createAuthority(
     ],
   });
   return { key: await exportKey(keys.privateKey), certificate: certificate.toString("pem") + "\n" };
+}
+
+/** Returns a second certificate for the CA `certificatePem`, with `authority` as its issuer. */
+export async function crossSign(authority: KeyAndCertificate, certificatePem: string): Promise<string> {
+  const issuer = new x509.X509Certificate(authority.certificate);
+  const { subject, notBefore, notAfter, publicKey, extensions } = new x509.X509Certificate(certificatePem);
+  const certificate = await x509.X509CertificateGenerator.create({
+    serialNumber: randomBytes(16).toString("hex"),
+    subject,
+    issuer: issuer.subject,
+    notBefore,
+    notAfter,
+    signingAlgorithm: algorithm,
+    publicKey,
+    signingKey: await signingKeyOf(authority),
+    extensions: [...extensions, await x509.AuthorityKeyIdentifierExtension.create(issuer)],
+  });
+  return certificate.toString("pem") + "\n";
 }
 
 /** Generates a key and a certificate signed by the CA. */

@@ -4,7 +4,7 @@
  * the cluster.
  */
 import * as v from "valibot";
-import { authoritiesSchema } from "#cluster/pki/pki.ts";
+import { authoritiesSchema } from "#cluster/pki/authorities.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpResponse } from "#lib/base/http.ts";
 import type { BackupHeader } from "#datastore/replica/backup/backup-file.ts";

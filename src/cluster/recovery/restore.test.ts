@@ -18,8 +18,10 @@ import { copyBackup, createBackupRoute, verifyBackup } from "./backup.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import { parsePeerAddresses } from "#cluster/state/peer-addresses.ts";
-import type { Authorities } from "#cluster/pki/pki.ts";
-import { checkPki, createAuthorities, ensureNodePki, readAuthorities } from "#cluster/pki/pki.ts";
+import type { Authorities } from "#cluster/pki/authorities.ts";
+import { checkPki, ensureNodePki } from "#cluster/pki/pki.ts";
+import { createAuthorities } from "#cluster/pki/authorities.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
 import { prepareRestore, commitRestore, restoreKeys } from "./restore.ts";
 

@@ -15,7 +15,7 @@ import { flushPathSync } from "#lib/host/flush.ts";
 import { clusterSettingsSchema, writeIdentity } from "#cluster/state/identity.ts";
 import { identityOf } from "#cluster/membership/join.ts";
 import type { NewNode } from "#cluster/membership/join.ts";
-import { readAuthorities, writeAuthorities } from "#cluster/pki/pki.ts";
+import { readAuthorities, writeAuthorities } from "#cluster/pki/key-state.ts";
 import { requirePrimaryFamily } from "#cluster/state/ranges.ts";
 import { checkSecrets } from "./backup.ts";
 

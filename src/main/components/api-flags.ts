@@ -76,7 +76,7 @@ export function startNodeEncryption(
     configPath: files.flags["encryption-provider-config"],
     reloader: files.reloader,
     node: identity.name,
-    clusterKey: certificates.pki.authorities.serviceAccountKey,
+    clusterKey: certificates.pki.trust.signer.serviceAccountKey,
     // Only the first node of a new cluster has no `grant`, the leader's response to a join request.
     isFounder: identity.state === "creating" && identity.grant === undefined,
     mayRollBack: () => existsSync(nodePaths(dataDir).previousRelease),

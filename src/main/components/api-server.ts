@@ -66,7 +66,7 @@ export async function startApiServer(
   );
   const audit = await startNodeAudit(dataDir, files, () => server.registry, logger);
   lifecycle.add("audit log", audit.auditor);
-  const secrets = backupSecrets(pki, encryption);
+  const secrets = backupSecrets(node.currentPki, encryption);
   const backup: BackupOptions = {
     replica,
     node: identity.name,
@@ -104,9 +104,10 @@ export async function startApiServer(
     port: node.apiPort,
     cert: apiChain(pki),
     key: pki.apiServer.key,
-    clientCa: pki.authorities.cluster.certificate,
+    clientCa: pki.trust.bundles.cluster,
   });
   lifecycle.add("API server", server);
+  node.currentPki.onChange((next) => listener.setCertificate(apiChain(next), next.apiServer.key));
   return {
     server,
     listener,
@@ -132,7 +133,7 @@ function nodeOptions(
   verifyNode: VerifyNode,
 ): Omit<ApiServerOptions, "backend"> {
   const { identity, currentPki: certificates, replica } = node;
-  const { authorities } = certificates.pki;
+  const authorities = certificates.pki.trust.signer;
   return {
     kinds: allKinds,
     clock: systemClock,

@@ -3,7 +3,7 @@
  * components. They register those components with `lifecycle`, which stops them when the node stops.
  */
 import type { AddonHost } from "#addons/manager/host.ts";
-import type { CurrentPki } from "#cluster/pki/renewal.ts";
+import type { CurrentPki } from "#cluster/pki/current-pki.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import type { ReplicaHandle } from "#datastore/replica/types.ts";
 import type { ApiClient } from "#kube/client/types.ts";
@@ -36,7 +36,7 @@ export interface ControlPlaneContext extends NodeContext {
   mesh: Mesh | undefined;
   /** This node's member of the datastore, the Raft-replicated store that Trivet uses in place of etcd. */
   replica: ReplicaHandle;
-  /** The certificates in use, which change on renewal. */
+  /** The certificates in use, which change on renewal and in a key rotation. */
   currentPki: CurrentPki;
   /** Tracks which other nodes are reachable. */
   machines: ReachabilityTracker;

@@ -58,7 +58,7 @@ export async function startControllers(
     clusterCidr: identity.settings.clusterCidr,
     serviceCidr: identity.settings.serviceCidr,
     nodePorts: nodePortRangeOf(identity),
-    rootCa: pki.authorities.cluster.certificate,
+    rootCa: pki.trust.bundles.cluster,
     ...(identity.settings.datastore === undefined
       ? { onPeers: (callback) => replica.onStatus(callback) }
       : {}),
@@ -68,7 +68,7 @@ export async function startControllers(
     checkPolicyTypes: (policy) => policyTypeWarnings(server.registry, policy),
     certificates: {
       read: readRequest,
-      sign: (request) => signAsRequested(pki.authorities.cluster, request),
+      sign: (request) => signAsRequested(pki.trust.signer.cluster, request),
     },
   });
   lifecycle.add("controller manager", manager);

@@ -3,6 +3,7 @@
  * thread) or an external etcd. This runs first and has few imports, so that the replica thread starts while the main
  * thread is still loading the other components.
  */
+import { CurrentPki } from "#cluster/pki/current-pki.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -23,14 +24,16 @@ export async function openDatastore(
   identity: NodeIdentity,
   logger: Logger,
   apiOnly: boolean,
-): Promise<{ pki: NodePki; opening: Promise<ReplicaHandle> }> {
+): Promise<{ currentPki: CurrentPki; opening: Promise<ReplicaHandle> }> {
   const pki = await ensureNodePki(dataDir, identity, systemClock.nowMs());
   const { datastore } = identity.settings;
   const opening =
     datastore === undefined
       ? startReplica(replicaOptions(identity, nodePaths(dataDir), pki, logger, apiOnly))
       : openExternal(identity, datastore, pki, logger);
-  return { pki, opening };
+  const currentPki = new CurrentPki(pki);
+  currentPki.onChange(async (next) => (await opening).setTls(peerTls(next)));
+  return { currentPki, opening };
 }
 
 async function openExternal(

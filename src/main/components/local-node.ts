@@ -15,7 +15,7 @@ import type { ControlPlaneContext } from "./context.ts";
 
 export async function startLocalNode(node: ControlPlaneContext, api: NodeApi): Promise<NodeComponents> {
   const { identity, machines: reachability, logger, currentPki: certificates, replica } = node;
-  const ca = certificates.pki.authorities.cluster.certificate;
+  const ca = certificates.pki.trust.bundles.cluster;
   const failover = new ApiFallback({
     onStatus: (callback) => replica.onStatus(callback),
     connect: (endpoints) =>
@@ -25,7 +25,7 @@ export async function startLocalNode(node: ControlPlaneContext, api: NodeApi): P
   });
   node.lifecycle.add("API failover", failover);
   const { startNodeComponents } = await import("./node.ts");
-  return startNodeComponents({
+  const components = await startNodeComponents({
     ...node,
     agentTransport: failover.wrap(asUser(controlPlaneNodeUser(identity.name), api.server.handler)),
     system: { transport: failover.wrap(api.adminHandler), program: "trivet" },
@@ -36,6 +36,8 @@ export async function startLocalNode(node: ControlPlaneContext, api: NodeApi): P
     isMonitoredByPeers: identity.settings.datastore === undefined,
     beforeShutdown: () => resignLeadership(replica, logger),
   });
+  certificates.onChange(({ agent }) => components.setAgentCertificate(agent));
+  return components;
 }
 
 /**

@@ -38,7 +38,9 @@ export function managementOptions(
   return {
     backend: replica.backend,
     links: mesh?.attach(replica.backend),
-    authorities: certificates.pki.authorities,
+    get authorities() {
+      return certificates.pki.trust.settled;
+    },
     nodes,
     settings: identity.settings,
     version,
@@ -98,7 +100,9 @@ function addonNames(host: AddonHost | undefined): { enabled: string[]; disabled:
   return { enabled: names(true), disabled: names(false) };
 }
 
-function expiringAuthorities({ authorities }: NodePki): Parameters<typeof expiryWarnings>[0] {
+function expiringAuthorities({
+  trust: { signer: authorities },
+}: NodePki): Parameters<typeof expiryWarnings>[0] {
   const advice =
     "all cluster certificates expire with it, and it cannot be replaced in a running cluster: create a new cluster before then";
   return {

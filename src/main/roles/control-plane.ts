@@ -47,6 +47,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   const addonsStarted = Promise.withResolvers<void>();
   const api = await startApiServer(node, () => phase, addonsStarted.promise);
   writeKubeconfig(dataDir, api.url, node.currentPki.pki);
+  node.currentPki.onChange((pki) => writeKubeconfig(dataDir, api.url, pki));
   let components = (await needsEarlyKubelet(node, api)) ? await startLocalNode(node, api) : undefined;
   await api.server.ready();
   if (!apiOnly) await node.hostAddress.roamWhile(() => isOnlyNode(node, api));
@@ -58,7 +59,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
     await startControllers(node, api);
     components ??= await startLocalNode(node, api);
   }
-  const renew = startRenewal(node, api, { components, etcdApi: services.etcdApi });
+  const renew = startRenewal(node, { components, etcdApi: services.etcdApi });
   const apiAddress = apiOnly ? undefined : startApiAddress(node, api, renew);
   const renewCertificates = () => {
     node.mesh?.rotate();
@@ -105,7 +106,7 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   });
   api.server.addRoute(catchUpRoute(lifecycle.add("undo journal", recorder)));
   lifecycle.add("peer address clean-up", startPeerAddressCleanup(dataDir, replica, systemClock));
-  const clusterKey = node.currentPki.pki.authorities.serviceAccountKey;
+  const clusterKey = node.currentPki.pki.trust.signer.serviceAccountKey;
   const backupOptions = { node: identity.name, dataDir, clusterKey, volumeProcess, replica, client, logger };
   const backups = identity.settings.datastore
     ? undefined
@@ -121,16 +122,10 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
 
 function startRenewal(
   node: ControlPlaneContext,
-  api: NodeApi,
   consumers: { components: NodeComponents | undefined; etcdApi: NodeEtcdApi },
 ): Renew {
-  const { dataDir, lifecycle, logger } = node;
-  const renew = createNodeRenewer({
-    ...node,
-    ...consumers,
-    api: api.listener,
-    writeKubeconfig: (pki) => writeKubeconfig(dataDir, api.url, pki),
-  });
+  const { lifecycle, logger } = node;
+  const renew = createNodeRenewer({ ...node, etcdApi: consumers.etcdApi });
   const onFailure = consumers.components?.renewalFailed;
   lifecycle.add("certificate renewal", scheduleRenewal({ clock: systemClock, logger, renew, onFailure }));
   return renew;

@@ -5,7 +5,7 @@
 import { readFile } from "node:fs/promises";
 import { parseJson } from "#lib/base/validate.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
-import { readAuthorities } from "#cluster/pki/pki.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { clusterSnapshotSchema } from "#migration/objects/read-cluster.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { readSourceKubeconfig } from "#migration/objects/source-kubeconfig.ts";

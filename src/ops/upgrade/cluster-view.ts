@@ -10,7 +10,7 @@ import { listReplicatedVolumes, listReplicatedVolumesOn } from "#kube/client/rep
 import type { ApiClient } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { listCopyIds } from "#cluster/state/volume-copies.ts";
-import { readAuthorities } from "#cluster/pki/pki.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { nodeHealth } from "./health.ts";
 import type { Health } from "./health.ts";
 import { connectToUpgradeEndpoint, issueCredentials } from "./endpoint-client.ts";

@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from "node:crypto";
 import { createRequire } from "node:module";
-import { gcmProvider } from "../aes-gcm.ts";
+import { gcmProvider } from "../provider.ts";
 import type { Provider } from "../provider.ts";
 import type { CipherName } from "./encryption-config.ts";
 

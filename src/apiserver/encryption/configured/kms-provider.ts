@@ -5,7 +5,7 @@
 import { createHmac, hash, randomBytes } from "node:crypto";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { errorMessage } from "#lib/base/errors.ts";
-import { decryptGcm, encryptGcm } from "../aes-gcm.ts";
+import { decryptGcm, encryptGcm } from "#lib/crypto/aes-gcm.ts";
 import type { Provider } from "../provider.ts";
 import type { EncryptedObject, WrappedKey } from "./kms-plugin.ts";
 import { checkWrappedKey, encryptedObject, KmsPlugin } from "./kms-plugin.ts";

@@ -4,11 +4,12 @@
  */
 import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
+import * as v from "valibot";
 import { ConfigFileError, readConfigFile } from "#kube/config-file/input-file.ts";
 import { readIfExists, removeDurably, writeFileAtomicSync } from "#lib/host/files.ts";
 import type { DataKeys } from "../transformer.ts";
-import type { NodeKey } from "./node-key.ts";
-import { sealBox, nodeKeyOf, randomSecret, openBox } from "./node-key.ts";
+import type { NodeKey } from "#lib/crypto/sealed-box.ts";
+import { sealBox, nodeKeyOf, randomSecret, openBox } from "#lib/crypto/sealed-box.ts";
 
 const credentialName = "trivet-encryption-key";
 const minSecretLength = 32;
@@ -62,13 +63,14 @@ export class KeyFiles {
     const all = [readIfExists(this.#copyPath) ?? "", ...boxes];
     return Object.assign(
       {},
-      ...this.#keys.flatMap((key) => all.map((each) => openBox(each, key))),
+      ...this.#keys.flatMap((key) => all.map((each) => openBox(v.record(v.string(), v.string()), each, key))),
     ) as DataKeys;
   }
 
   /** Saves the local copy of the data keys if any of them is new or changed. */
   saveCopy(keys: DataKeys): void {
-    const saved = openBox(readIfExists(this.#copyPath) ?? "", this.key()) ?? {};
+    const saved =
+      openBox(v.record(v.string(), v.string()), readIfExists(this.#copyPath) ?? "", this.key()) ?? {};
     if (Object.keys(keys).some((id) => saved[id] !== keys[id]))
       writeFileAtomicSync(this.#copyPath, `${sealBox(keys, this.key().publicKey)}\n`);
   }

@@ -13,7 +13,7 @@ import { objectsPrefix } from "../transformer.ts";
 import type { KeyFiles } from "./key-files.ts";
 import type { Keyring, Recipient, StoredKeyring } from "./keyring.ts";
 import { hasValidProof, readKeyring, recipientOf, requestKeys, writeKeyring } from "./keyring.ts";
-import { sealBox, randomSecret } from "./node-key.ts";
+import { sealBox, randomSecret } from "#lib/crypto/sealed-box.ts";
 
 export interface KeyManagerOptions {
   /** The underlying backend, without encryption. */

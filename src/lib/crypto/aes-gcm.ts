@@ -1,23 +1,12 @@
 /** AES-GCM with a random nonce, in upstream's layout: nonce, ciphertext, tag. */
 import type { CipherGCMTypes, KeyObject } from "node:crypto";
-import { createCipheriv, createDecipheriv, createSecretKey } from "node:crypto";
+import { createCipheriv, createDecipheriv } from "node:crypto";
 import { systemRandom } from "#lib/async/system-clock.ts";
-import type { Provider } from "./provider.ts";
 
 type Secret = Uint8Array | KeyObject;
 
 const nonceBytes = 12;
 const authTagLength = 16;
-
-/** Authenticates the datastore key, so that a value cannot be decrypted after it is moved to another key. */
-export function gcmProvider(prefix: string, bytes: Uint8Array): Provider {
-  const secret = createSecretKey(bytes);
-  return {
-    prefix: Buffer.from(prefix),
-    encrypt: (plain, key) => encryptGcm(secret, plain, key),
-    decrypt: (body, key) => decryptGcm(secret, body, key),
-  };
-}
 
 /** `context` is a byte string that is authenticated and not stored. */
 export function encryptGcm(secret: Secret, plain: Uint8Array, context: string): Buffer {

@@ -1,14 +1,12 @@
 /**
- * A control-plane node's key: a line of random text from which an X25519 key pair is derived. The cluster's data keys
- * are encrypted to the public key as a sealed box. They can therefore reach an offline node through the Raft log, and
- * no witness can read them.
+ * Sealed boxes: JSON that is encrypted to a node's X25519 public key. A secret can thus reach an offline node through the
+ * Raft log, and no other reader of the log can open it. The key pair is derived from a line of random text.
  */
 import type { KeyObject } from "node:crypto";
 import { createPrivateKey, createPublicKey, diffieHellman, hkdfSync, randomBytes } from "node:crypto";
-import * as v from "valibot";
 import { tryParseJson } from "#lib/base/validate.ts";
-import { decryptGcm, encryptGcm } from "../aes-gcm.ts";
-import type { DataKeys } from "../transformer.ts";
+import { decryptGcm, encryptGcm } from "./aes-gcm.ts";
+import type { Schema } from "#lib/base/validate.ts";
 
 export interface NodeKey {
   privateKey: KeyObject;
@@ -30,21 +28,21 @@ export function nodeKeyOf(secret: string): NodeKey {
 }
 
 /** Returns "EPHEMERAL.CIPHERTEXT", which only the matching private key can decrypt. */
-export function sealBox(keys: DataKeys, publicKey: string): string {
+export function sealBox(value: unknown, publicKey: string): string {
   const ephemeral = nodeKeyOf(randomSecret());
   const context = `${ephemeral.publicKey} ${publicKey}`;
   const secret = sharedSecret(ephemeral, publicKey, context);
-  const body = encryptGcm(secret, Buffer.from(JSON.stringify(keys)), context);
+  const body = encryptGcm(secret, Buffer.from(JSON.stringify(value)), context);
   return `${ephemeral.publicKey}.${body.toString("base64url")}`;
 }
 
 /** Returns undefined if the box is corrupt or was sealed for another key. */
-export function openBox(boxed: string, key: NodeKey): DataKeys | undefined {
+export function openBox<T>(schema: Schema<T>, boxed: string, key: NodeKey): T | undefined {
   const [ephemeral = "", body = ""] = boxed.trim().split(".");
   const context = `${ephemeral} ${key.publicKey}`;
   try {
     const plain = decryptGcm(sharedSecret(key, ephemeral, context), Buffer.from(body, "base64url"), context);
-    return tryParseJson(v.record(v.string(), v.string()), plain);
+    return tryParseJson(schema, plain);
   } catch {
     return undefined;
   }

@@ -1,0 +1,59 @@
+/** The datastore records of a key rotation: one for the rotation, and one report from each node. */
+import * as v from "valibot";
+import { positionSchema } from "#cluster/pki/phases.ts";
+import { readStored, writeStored } from "#cluster/state/stored-json.ts";
+import type { Backend } from "#lib/backend/backend.ts";
+import { prefixEnd } from "#lib/backend/key-range.ts";
+import { tryParseJson } from "#lib/base/validate.ts";
+
+export const rotationKey = "/trivet/keys/rotation";
+const reportPrefix = "/trivet/keys/nodes/";
+
+/** The leader sets this annotation on a worker's Node to `GENERATION/PHASE`, which prompts the worker to catch up. */
+export const rotationAnnotation = "trivet.dev/key-rotation";
+
+/** The latest rotation. The record stays when it is done, for the nodes that missed it. */
+export const rotationSchema = v.object({
+  ...positionSchema.entries,
+  /** The fingerprint of the new cluster CA. */
+  fingerprint: v.string(),
+  startedMs: v.number(),
+  /** The new keys, sealed for each node that was a control-plane node at the start. */
+  boxes: v.array(v.object({ node: v.string(), box: v.string() })),
+  /** The names of the cluster's other secrets that have been replaced. */
+  replaced: v.array(v.string()),
+  /** Why the next of those secrets could not be replaced. */
+  error: v.optional(v.string()),
+});
+export type Rotation = v.InferOutput<typeof rotationSchema>;
+
+/** Each node reports when it starts. A node without a report is too old to take part in a rotation. */
+const reportSchema = v.object({
+  /** The node has stored and installed the keys of this position. */
+  position: positionSchema,
+  /** The key that a control-plane node's next box is sealed for. */
+  publicKey: v.optional(v.string()),
+  /** Why the node cannot advance. */
+  error: v.optional(v.string()),
+});
+export type NodeReport = v.InferOutput<typeof reportSchema>;
+
+export function readRotation(backend: Backend): Promise<Rotation | undefined> {
+  return readStored(backend, rotationKey, rotationSchema);
+}
+
+export async function readReports(backend: Backend): Promise<Map<string, NodeReport | undefined>> {
+  const { kvs } = await backend.range({ key: reportPrefix, end: prefixEnd(reportPrefix) });
+  return new Map(kvs.map((kv) => [kv.key.slice(reportPrefix.length), tryParseJson(reportSchema, kv.value)]));
+}
+
+/** Writes only a change. An undefined `report` deletes the node's record. */
+export async function writeReport(
+  backend: Backend,
+  node: string,
+  report: NodeReport | undefined,
+): Promise<void> {
+  const stored = await readStored(backend, reportPrefix + node, v.unknown());
+  if (JSON.stringify(stored) !== JSON.stringify(report))
+    await writeStored(backend, reportPrefix + node, report);
+}
