@@ -107,7 +107,9 @@ export async function startApiServer(
     clientCa: pki.trust.bundles.cluster,
   });
   lifecycle.add("API server", server);
-  node.currentPki.onChange((next) => listener.setCertificate(apiChain(next), next.apiServer.key));
+  node.currentPki.onChange((next) =>
+    listener.setCredentials({ ...clusterTls(next, "apiServer"), cert: apiChain(next) }),
+  );
   return {
     server,
     listener,

@@ -10,6 +10,8 @@ import type { Http2Connection } from "#lib/http2/connection.ts";
 import type { Headers } from "#lib/http2/header-decoder.ts";
 import { serveSocket } from "#lib/http2/serve-socket.ts";
 import type { Http2Stream } from "#lib/http2/stream.ts";
+import { replaceableCredentials } from "#lib/tls/credentials.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
 import type { ListenOptions } from "../options.ts";
 import { InFlightRequests } from "./drain.ts";
@@ -21,8 +23,8 @@ import type { RequestBodies } from "./request-bodies.ts";
 
 export interface Listener {
   address: { host: string; port: number };
-  /** Replaces the serving certificate for new connections. */
-  setCertificate(cert: string, key: string): void;
+  /** Also closes the connections whose client certificate the new bundle does not accept. */
+  setCredentials(credentials: TlsCredentials): void;
   /** Stops accepting connections, sends GOAWAY, waits for the requests in flight, and closes. Idempotent. */
   drain(timeoutMs: number): Promise<void>;
   close(): Promise<void>;
@@ -52,6 +54,7 @@ export async function listen(
     ALPNProtocols: ["h2", "http/1.1"],
     ...strongTls,
   });
+  const setCredentials = replaceableCredentials(server, options.clientCa);
   const track = (socket: Socket): void => {
     sockets.add(socket);
     socket.on("close", () => sockets.delete(socket));
@@ -59,6 +62,7 @@ export async function listen(
   // Track raw connections too, because an unfinished TLS handshake would block shutdown.
   server.on("connection", track);
   server.on("secureConnection", (socket) => {
+    if (socket.destroyed) return;
     track(socket);
     socket.on("error", () => socket.destroy());
     socket.setNoDelay(true);
@@ -103,9 +107,7 @@ export async function listen(
   };
   return {
     address: { host: address.address, port: address.port },
-    setCertificate(cert, key) {
-      server.setSecureContext({ ...strongTls, cert, key, ca: options.clientCa });
-    },
+    setCredentials,
     async drain(timeoutMs) {
       if (!server.listening) return closed;
       server.close();
