@@ -5,6 +5,8 @@
  * `NodeDirectory`.
  */
 import * as v from "valibot";
+import { generationOf } from "#cluster/pki/authorities.ts";
+import { requireNoRotation } from "#cluster/rotation/records.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpRequest } from "#lib/base/http.ts";
 import { releaseAddress } from "./address-claims.ts";
@@ -104,7 +106,7 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
   throw new StatusError("NotFound", `the management API has no ${request.method} ${request.path}`);
 }
 
-function join(options: ManagementOptions, httpRequest: HttpRequest): Promise<unknown> {
+async function join(options: ManagementOptions, httpRequest: HttpRequest): Promise<unknown> {
   // The version comes first, because it explains why the rest of another release's request may be invalid.
   const { version } = parseBody(v.pick(joinRequestSchema, ["version"]), httpRequest);
   if (version !== options.version)
@@ -114,6 +116,7 @@ function join(options: ManagementOptions, httpRequest: HttpRequest): Promise<unk
     );
   const request = parseBody(joinRequestSchema, httpRequest);
   checkJoinRequest(options, request);
+  await requireNoRotation(options.backend, { generation: generationOf(options.authorities) });
   // Only a node that joins with a pre-shared token sends a `claim`. Other nodes send a token from `add-node`.
   const { claim } = request;
   return claim === undefined

@@ -3,10 +3,12 @@ import type { NodePki } from "./pki.ts";
 /** Holds the keys and certificates that a control-plane node uses. Clients read them for each new connection. */
 export class CurrentPki {
   #pki: NodePki;
-  #isInstalled = true;
-  readonly #installers = new Set<(pki: NodePki) => unknown>();
+  readonly #initial: NodePki;
+  /** What each subscriber is known to use. A late subscriber may have read the keys before their last change. */
+  readonly #installed = new Map<(pki: NodePki) => unknown, NodePki>();
 
   constructor(pki: NodePki) {
+    this.#initial = pki;
     this.#pki = pki;
   }
 
@@ -16,7 +18,7 @@ export class CurrentPki {
 
   /** False until every component uses `pki`. */
   get isInstalled(): boolean {
-    return this.#isInstalled;
+    return this.#installed.values().every((each) => each === this.#pki);
   }
 
   /**
@@ -24,17 +26,18 @@ export class CurrentPki {
    * waits for its promise. Returns a function that unsubscribes.
    */
   onChange(install: (pki: NodePki) => unknown): () => void {
-    this.#installers.add(install);
-    return () => this.#installers.delete(install);
+    this.#installed.set(install, this.#initial);
+    return () => this.#installed.delete(install);
   }
 
   /** The installations run concurrently, because some need a quorum that depends on another. */
   async replace(pki: NodePki): Promise<void> {
     this.#pki = pki;
-    this.#isInstalled = false;
-    const installations = Array.from(this.#installers, async (install) => install(pki));
+    const installations = Array.from(this.#installed.keys(), async (install) => {
+      await install(pki);
+      if (this.#installed.has(install)) this.#installed.set(install, pki);
+    });
     await Promise.allSettled(installations);
     await Promise.all(installations);
-    this.#isInstalled = true;
   }
 }

@@ -31,3 +31,11 @@ export const rotationStatusSchema = v.object({
   obstacles: v.array(v.object({ node: v.optional(v.string()), message: v.string() })),
 });
 export type RotationStatus = v.InferOutput<typeof rotationStatusSchema>;
+
+/** What a control-plane node needs to reach a position. The fields are those of the rotation's record. */
+export const deliverySchema = v.object({
+  position: positionSchema,
+  fingerprint: v.string(),
+  box: v.optional(v.string()),
+});
+export type Delivery = v.InferOutput<typeof deliverySchema>;

@@ -1,7 +1,8 @@
 /** The datastore records of a key rotation: one for the rotation, and one report from each node. */
 import * as v from "valibot";
+import { StatusError } from "#lib/base/errors.ts";
 import { positionSchema } from "#cluster/pki/phases.ts";
-import { readStored, writeStored } from "#cluster/state/stored-json.ts";
+import { readStored, updateStored, writeStored } from "#cluster/state/stored-json.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
@@ -56,4 +57,19 @@ export async function writeReport(
   const stored = await readStored(backend, reportPrefix + node, v.unknown());
   if (JSON.stringify(stored) !== JSON.stringify(report))
     await writeStored(backend, reportPrefix + node, report);
+}
+
+/** Adds the error to the node's last report. */
+export function reportError(backend: Backend, node: string, error: string): Promise<void> {
+  return updateStored(backend, reportPrefix + node, reportSchema, (report) => report && { ...report, error });
+}
+
+/** Rejects with ServiceUnavailable during a rotation, when the caller's credentials may be about to be retired. */
+export async function requireNoRotation(backend: Backend, own: { generation: number }): Promise<void> {
+  const rotation = await readRotation(backend);
+  if (rotation !== undefined && (rotation.phase !== "done" || rotation.generation > own.generation))
+    throw new StatusError(
+      "ServiceUnavailable",
+      "the cluster is rotating its keys: try again when that is done",
+    );
 }

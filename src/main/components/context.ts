@@ -59,5 +59,6 @@ export type StartupPhase =
       name: "running";
       services: ClusterServices;
       apiAddress: { notes(): string[] } | undefined;
+      rotation: { warnings(): string[] };
       renewCertificates(): Promise<string[]>;
     };

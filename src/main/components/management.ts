@@ -78,6 +78,7 @@ export function managementOptions(
         ...memberWarnings(datastore.members),
         ...slowDiskWarnings(datastore.members),
         ...expiryWarnings(expiringAuthorities(certificates.pki), systemClock.nowMs()),
+        ...(hasStarted ? current.rotation.warnings() : []),
         ...(await apiWarnings()),
         ...(addons?.warnings() ?? []),
       ];

@@ -3,6 +3,8 @@
  * is open. It starts, in one process: the API server, backups and add-ons, the controllers and scheduler, the kubelet,
  * certificate renewal, and the API server's virtual IP ("API address").
  */
+import { readRestoreMark } from "#cluster/recovery/restore-mark.ts";
+import { startedNode, startKeyRotation } from "../components/key-rotation.ts";
 import { writeKubeconfig } from "#cluster/api-access/kubeconfig.ts";
 import { startPeerAddressCleanup } from "#cluster/backend/peer-address-cleanup.ts";
 import { scheduleRenewal } from "#cluster/pki/renewal-schedule.ts";
@@ -28,11 +30,9 @@ import type { NodeApi } from "../components/api-server.ts";
 import type { ClusterServices, ControlPlaneContext, StartupPhase } from "../components/context.ts";
 import { startControllers } from "../components/controllers.ts";
 import { startNodeEtcdApi } from "../components/etcd-api.ts";
-import type { NodeEtcdApi } from "../components/etcd-api.ts";
 import { resignLeadership, startLocalNode } from "../components/local-node.ts";
 import { createComponentClient } from "../components/metrics.ts";
 import { applyNewClusterDefaults } from "../components/new-cluster.ts";
-import type { NodeComponents } from "../components/node.ts";
 
 /** An add-on that hangs during startup must not block discovery. */
 const addonsTimeoutMs = 3000;
@@ -48,6 +48,9 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   const api = await startApiServer(node, () => phase, addonsStarted.promise);
   writeKubeconfig(dataDir, api.url, node.currentPki.pki);
   node.currentPki.onChange((pki) => writeKubeconfig(dataDir, api.url, pki));
+  const etcdApi = { renew: async (nowMs: number) => (await phase.services?.etcdApi.renew(nowMs)) === true };
+  const renew = createNodeRenewer({ ...node, etcdApi });
+  const rotation = startKeyRotation(node, api, renew);
   let components = (await needsEarlyKubelet(node, api)) ? await startLocalNode(node, api) : undefined;
   await api.server.ready();
   if (!apiOnly) await node.hostAddress.roamWhile(() => isOnlyNode(node, api));
@@ -59,7 +62,12 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
     await startControllers(node, api);
     components ??= await startLocalNode(node, api);
   }
-  const renew = startRenewal(node, { components, etcdApi: services.etcdApi });
+  const onFailure = components?.renewalFailed;
+  node.lifecycle.add(
+    "certificate renewal",
+    scheduleRenewal({ clock: systemClock, logger, renew, onFailure }),
+  );
+  rotation.started(startedNode(node, api, services));
   const apiAddress = apiOnly ? undefined : startApiAddress(node, api, renew);
   const renewCertificates = () => {
     node.mesh?.rotate();
@@ -68,7 +76,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
 
   // Only now may the node report Ready, because commands then rely on all of its routes.
-  phase = { name: "running", services, apiAddress, renewCertificates };
+  phase = { name: "running", services, apiAddress, rotation, renewCertificates };
   logger.info("node is serving", { node: identity.name, api: api.listener.address.port });
 }
 
@@ -95,6 +103,8 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const { backend } = api.encryption;
   const client = createComponentClient(api.adminHandler);
   api.server.addRoute({ prefix: datastoreIdPath, authorize: true, handler: createDatastoreIdRoute(replica) });
+  if (readRestoreMark(dataDir) !== undefined)
+    await (await import("#cluster/rotation/follow.ts")).discardForeignRotation(dataDir, backend);
   await finishRestore(dataDir, backend, logger);
   if (!node.apiOnly) await applyNewClusterDefaults(client, identity);
   // The undo journal records object changes for `trivet undelete` and `trivet rollback`.
@@ -118,17 +128,6 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   // Close the port before stopping the add-ons, or their resources would briefly return NotFound.
   lifecycle.add("API port", { close: api.drain });
   return { client, addons, backups, etcdApi };
-}
-
-function startRenewal(
-  node: ControlPlaneContext,
-  consumers: { components: NodeComponents | undefined; etcdApi: NodeEtcdApi },
-): Renew {
-  const { lifecycle, logger } = node;
-  const renew = createNodeRenewer({ ...node, etcdApi: consumers.etcdApi });
-  const onFailure = consumers.components?.renewalFailed;
-  lifecycle.add("certificate renewal", scheduleRenewal({ clock: systemClock, logger, renew, onFailure }));
-  return renew;
 }
 
 function startApiAddress(node: ControlPlaneContext, api: NodeApi, renew: Renew): { notes(): string[] } {

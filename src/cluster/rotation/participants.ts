@@ -1,0 +1,46 @@
+/** Lists the nodes that take part in a key rotation. Upstream kubelets and hollow nodes do not. */
+import type { Client } from "#kube/client/types.ts";
+import { isReady } from "#kube/kinds/readiness.ts";
+import type { Node } from "#kube/kinds/types/core-v1.d.ts";
+import { parseKubeletVersion } from "#lib/base/version.ts";
+import type { Participant } from "./messages.ts";
+import type { RotationOptions } from "./options.ts";
+import { readReports } from "./records.ts";
+import type { NodeReport } from "./records.ts";
+
+export const nodesResource = { group: "", version: "v1", plural: "nodes" };
+
+export async function listParticipants(
+  replica: RotationOptions["replica"],
+  client: Client,
+): Promise<(Participant & Pick<NodeReport, "publicKey">)[]> {
+  // Read the members after a linearizable read, so that a node that was just removed is not among them.
+  const reports = await readReports(replica.backend);
+  const [{ members, external }, { items }] = await Promise.all([
+    replica.status(),
+    client.list<Node>(nodesResource),
+  ]);
+  const workers = items.filter(
+    ({ metadata, status }) =>
+      parseKubeletVersion(status?.nodeInfo?.kubeletVersion) !== undefined &&
+      !members.some(({ name }) => name === metadata.name),
+  );
+  const nodes: Participant[] = [
+    ...members.map(({ name, witness, online, role }): Participant => ({
+      name,
+      role: witness ? "witness" : "control-plane",
+      isOnline: online,
+      isVoter: external === undefined && role === "voter",
+    })),
+    ...workers.map((node): Participant => ({
+      name: node.metadata.name!,
+      role: "worker",
+      isOnline: isReady(node),
+      isVoter: false,
+    })),
+  ];
+  return nodes.map((node) => {
+    const { position, publicKey, error } = reports.get(node.name) ?? {};
+    return { ...node, position, publicKey, error };
+  });
+}
