@@ -6,10 +6,11 @@ import { CoreSimulation } from "./core-simulation.ts";
 import { simulateLatency } from "./latency/simulation.ts";
 import { ReplicaSimulation } from "./replica-simulation.ts";
 import { ReplicationSimulation } from "./replication/simulation.ts";
+import { RotationSimulation } from "./rotation/simulation.ts";
 
 export interface SeedRun {
   seed: number;
-  /** "replica", "core", "latency", "control-plane", "machines" or "replication". */
+  /** "replica", "core", "latency", "control-plane", "machines", "replication" or "rotation". */
   kind: string;
   /** The number of steps with faults. Applies only to "replica". */
   steps?: number;
@@ -35,9 +36,10 @@ export async function simulate(run: SeedRun, trace?: (line: string) => void): Pr
   if (kind === "latency") return simulateLatency(seed, { trace, only });
   if (kind === "machines") return simulateMachines(seed, { trace, only });
   if (kind === "replication") return new ReplicationSimulation(seed, { trace, only }).run();
+  if (kind === "rotation") return new RotationSimulation(seed, { trace }).run();
   if (kind !== "replica")
     throw new Error(
-      `unknown kind ${kind}; valid kinds: core, replica, latency, control-plane, machines, replication`,
+      `unknown kind ${kind}; valid kinds: core, replica, latency, control-plane, machines, replication, rotation`,
     );
   return new ReplicaSimulation(seed, {
     ...(steps === undefined ? {} : { faultySteps: steps }),
