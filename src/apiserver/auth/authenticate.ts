@@ -3,6 +3,7 @@
  * or a configured authenticator). A request with neither is anonymous.
  */
 import type { TLSSocket } from "node:tls";
+import type { Credential } from "#lib/base/credential.ts";
 import type { HttpRequest, HttpUser } from "#lib/base/http.ts";
 import { unauthorizedError } from "#lib/base/status.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
@@ -19,8 +20,15 @@ export interface Peer {
   address: string;
 }
 
-/** `audiences` lists the requested audiences for which the token is valid. */
-export type TokenResult = { user: HttpUser; audiences: readonly string[] } | { error: string };
+interface ValidToken {
+  user: HttpUser;
+  /** The requested audiences for which the token is valid. */
+  audiences: readonly string[];
+  /** Revoking this aborts every open request that the token authenticated, including impersonated ones. */
+  credential?: Credential;
+}
+
+export type TokenResult = ValidToken | { error: string };
 
 export interface TokenAuthenticator {
   /** Returns undefined if this authenticator does not recognize the token. */
@@ -56,7 +64,10 @@ export class Authenticator {
     const token = bearerToken(request);
     if (token !== undefined) {
       const result = await this.review(token);
-      if ("user" in result) return result.user;
+      if ("user" in result && !result.credential?.isRevoked) {
+        if (result.credential !== undefined) request.lifetime?.bindTo(result.credential);
+        return result.user;
+      }
     } else if (isOpen || this.#options.allowsAnonymous(request.path)) return anonymousUser;
     throw unauthorizedError();
   }

@@ -76,8 +76,7 @@ export class PortLinks {
     const authorization = this.find(request)?.authorization;
     if (authorization !== undefined) headers["authorization"] ??= authorization;
     if (otherCookies.length > 0) headers["cookie"] = otherCookies.join("; ");
-    const { method, path, query, body, signal } = request;
-    return { method, path, query, body, signal, headers };
+    return { ...request, headers };
   }
 }
 

@@ -28,7 +28,8 @@ export function shellRoute(upgrade: Upgrade, shells: ShellSessions): HttpHandler
     const id = query.get("id");
     if (method === "POST" && id === null) {
       const { container } = parseBodyFields(request, { container: "string" });
-      return json(await shells.add(user, path, () => openShell(upgrade, user, target, container)));
+      const open = () => openShell(upgrade, user, target, container);
+      return json(await shells.add(user, path, open, request.lifetime?.credential));
     }
     if (method === "DELETE") {
       shells.closeForUser(user, id ?? "");

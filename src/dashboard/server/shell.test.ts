@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { test } from "node:test";
 import type { WebSocket } from "ws";
+import { Credential } from "#lib/base/credential.ts";
 import { Shell } from "./shell.ts";
 import { ShellSessions } from "./shells.ts";
 
@@ -64,7 +65,9 @@ function shellRegistry() {
     sockets.add(socket);
     return new Shell(socket as WebSocket);
   }
-  return { shells, timers, sockets, add: (user = alice) => shells.add(user, "/pod", open) };
+  const credential = new Credential();
+  const add = (user = alice) => shells.add(user, "/pod", open, credential);
+  return { shells, timers, sockets, credential, add };
 }
 
 test("a shell is available only to its user, at the path where it was opened", async () => {
@@ -76,6 +79,15 @@ test("a shell is available only to its user, at the path where it was opened", a
   shells.closeForUser(sameNameUser, id);
   assert.equal(sockets.size, 1);
   shells.closeForUser(alice);
+  assert.equal(sockets.size, 0);
+});
+
+test("revoking a credential closes its shells, including one that is still opening", async () => {
+  const { sockets, credential, add } = shellRegistry();
+  await add();
+  const opening = add();
+  credential.revoke();
+  await assert.rejects(opening, { reason: "NotFound" });
   assert.equal(sockets.size, 0);
 });
 

@@ -1,8 +1,9 @@
 /**
  * Tracks the exec and attach sessions that this API server keeps open for dashboard terminals. A session is accessible
- * only to its user, and is closed when no client has used it for a while.
+ * only to its user, and is closed when no client has used it for a while, or when its credential is revoked.
  */
 import { randomUUID } from "node:crypto";
+import type { Credential } from "#lib/base/credential.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpUser } from "#lib/base/http.ts";
 import type { Clock, Timer } from "#lib/base/ports.ts";
@@ -18,6 +19,7 @@ interface Session {
   path: string;
   shell?: Shell;
   timer?: Timer;
+  unsubscribe?: (() => void) | undefined;
 }
 
 export class ShellSessions {
@@ -29,20 +31,26 @@ export class ShellSessions {
   }
 
   /** Opens a session and resolves with its id. */
-  async add(user: HttpUser, path: string, open: () => Promise<Shell>): Promise<string> {
+  async add(
+    user: HttpUser,
+    path: string,
+    open: () => Promise<Shell>,
+    credential?: Credential,
+  ): Promise<string> {
     const session: Session = { owner: ownerOf(user), path };
     const userSessions = [...this.#sessions.values()].filter(({ owner }) => owner === session.owner);
     if (this.#sessions.size >= maxSessions || userSessions.length >= maxSessionsPerUser)
       throw new StatusError("TooManyRequests", "too many shells are open on this node: close one first");
     const id = randomUUID();
     this.#sessions.set(id, session);
+    session.unsubscribe = credential?.onRevoke(() => this.#closeSession(id));
     try {
       session.shell = await open();
     } catch (error) {
-      this.#sessions.delete(id);
+      this.#closeSession(id);
       throw error;
     }
-    // The dashboard may have been disabled while the session was opening.
+    // The dashboard may have been disabled, or the credential revoked, while the session was opening.
     if (!this.#sessions.has(id)) session.shell.close();
     this.use(user, path, id);
     return id;
@@ -68,9 +76,10 @@ export class ShellSessions {
   }
 
   #closeSession(id: string): void {
-    const { shell, timer } = this.#sessions.get(id) ?? {};
+    const { shell, timer, unsubscribe } = this.#sessions.get(id) ?? {};
     this.#sessions.delete(id);
     timer?.cancel();
+    unsubscribe?.();
     shell?.close();
   }
 }

@@ -2,6 +2,7 @@
  * Defines HTTP requests and responses as plain data. The API server's listener builds them from sockets, and an
  * in-process client calls the same handler without a socket.
  */
+import type { RequestLifetime } from "./credential.ts";
 
 export interface HttpUser {
   name: string;
@@ -23,6 +24,8 @@ export interface HttpRequest {
   signal: AbortSignal;
   /** The already authenticated user of an in-process call. A network listener never sets it from client input. */
   user?: HttpUser;
+  /** Set by a network listener. A filter that replaces the request must keep it. */
+  lifetime?: RequestLifetime | undefined;
 }
 
 export interface HttpResponse {

@@ -423,6 +423,7 @@ export class Http2Connection implements StreamOwner {
     stream.dropData();
     stream.notifySent();
     if (!wasAnswered) stream.reader?.onAbort();
+    stream.reader?.onClose?.();
     // Outgrown hash tables of `#streams` retain the stream until a full GC. Do not let them retain the request too.
     stream.reader = undefined;
   }

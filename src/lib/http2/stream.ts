@@ -8,6 +8,8 @@ export interface StreamReader {
   onEnd(): void;
   /** Called if the stream is reset or the connection closes. No more data arrives, and no response is needed. */
   onAbort(): void;
+  /** Called last, whether the response was completed or aborted. */
+  onClose?(): void;
 }
 
 /** The connection's methods that a stream calls. */

@@ -2,6 +2,7 @@
 import type { IncomingHttpHeaders, IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
+import { RequestLifetime } from "#lib/base/credential.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import { declaresBody, Http1HeadTracker, maxHeadBytes } from "#lib/base/request-heads.ts";
@@ -66,10 +67,8 @@ export function http1Server(
   server.on("clientError", handleClientError);
   server.on("upgrade", (request: IncomingMessage, socket: Socket, head: Buffer) => {
     heads.get(socket)?.onUpgrade();
-    const abort = new AbortController();
-    socket.on("close", () => abort.abort(clientDisconnected));
     socket.on("error", () => socket.destroy());
-    handlers.upgrade(toRequest(request, abort.signal), peerOf(socket as TLSSocket), socket, head);
+    handlers.upgrade(toRequest(request, socket), peerOf(socket as TLSSocket), socket, head);
   });
   return server;
 }
@@ -104,14 +103,12 @@ function serve(
   handlers: RequestHandlers,
   bodies: RequestBodies,
 ): void {
-  const abort = new AbortController();
-  response.on("close", () => abort.abort(clientDisconnected));
+  const request = toRequest(message, response);
   const body = bodies.begin((outcome) => {
     if (!message.complete) {
       response.setHeader("connection", "close");
       response.once("finish", () => message.socket.destroySoon());
     }
-    const request = toRequest(message, abort.signal);
     handleWithBody(request, peerOf(message.socket as TLSSocket), outcome, handlers)
       .then((result) => respond(response, request.method, result))
       .catch(() => response.destroy());
@@ -121,13 +118,21 @@ function serve(
   message.on("close", () => body.abandon());
 }
 
-function toRequest(message: IncomingMessage, signal: AbortSignal): HttpRequest {
+/** The request lasts until `output` closes. */
+function toRequest(message: IncomingMessage, output: ServerResponse | Socket): HttpRequest {
+  const abort = new AbortController();
+  const lifetime = new RequestLifetime(() => output.destroy());
+  output.on("close", () => {
+    lifetime.end();
+    abort.abort(clientDisconnected);
+  });
   return {
     method: message.method ?? "GET",
     ...splitTarget(message.url ?? "/"),
     headers: plainHeaders(message.headers),
     body: noBody,
-    signal,
+    signal: abort.signal,
+    lifetime,
   };
 }
 

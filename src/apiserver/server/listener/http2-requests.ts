@@ -1,4 +1,5 @@
 /** Serves requests over HTTP/2, which nearly all Kubernetes clients use. */
+import { RequestLifetime } from "#lib/base/credential.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import type { Headers } from "#lib/http2/header-decoder.ts";
 import { encodeHeaders } from "#lib/http2/header-encoder.ts";
@@ -40,7 +41,7 @@ export class Http2Exchange implements StreamReader {
     this.#peer = peer;
     this.#handlers = handlers;
     this.#bodies = bodies;
-    this.#request = new Http2Request(headers);
+    this.#request = new Http2Request(headers, new RequestLifetime(() => stream.abort()));
   }
 
   onData(chunk: Buffer): void {
@@ -58,6 +59,10 @@ export class Http2Exchange implements StreamReader {
     Http2Request.abort(this.#request);
     this.#body?.abandon();
     this.#source?.abandon();
+  }
+
+  onClose(): void {
+    this.#request.lifetime.end();
   }
 
   #dispatch(body: BodyOutcome): void {
@@ -121,15 +126,17 @@ class Http2Request implements HttpRequest {
   readonly path: string;
   readonly query: string;
   readonly headers: Record<string, string>;
+  readonly lifetime: RequestLifetime;
   body: Uint8Array = noBody;
   declare readonly signal: AbortSignal;
   #abort: AbortController | undefined;
   #isAborted = false;
 
-  constructor(headers: Headers) {
+  constructor(headers: Headers, lifetime: RequestLifetime) {
     this.method = headers.get(":method") ?? "GET";
     ({ path: this.path, query: this.query } = splitTarget(headers.get(":path") ?? "/"));
     this.headers = plainHeaders(headers);
+    this.lifetime = lifetime;
     Object.defineProperty(this, "signal", Http2Request.#signal);
   }
 }
