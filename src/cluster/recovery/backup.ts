@@ -4,7 +4,7 @@
  * the cluster.
  */
 import * as v from "valibot";
-import { authoritiesSchema } from "#cluster/pki/authorities.ts";
+import { authoritiesSchema, generationOf } from "#cluster/pki/authorities.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpResponse } from "#lib/base/http.ts";
 import type { BackupHeader } from "#datastore/replica/backup/backup-file.ts";
@@ -31,6 +31,8 @@ const backupSecretsSchema = v.object({
   authorities: authoritiesSchema,
   /** The keys for encryption at rest, by ID. */
   encryptionKeys: v.exactOptional(v.record(v.string(), v.string())),
+  /** Set if those keys were omitted. The backup's keyring has them, sealed for each control-plane node's own key. */
+  needsNodeKey: v.exactOptional(v.boolean()),
 });
 export type BackupSecrets = v.InferOutput<typeof backupSecretsSchema>;
 
@@ -41,19 +43,37 @@ export interface BackupSummary {
   sizeBytes: number;
 }
 
-/** With `?unconfirmed=true`, the route works without a quorum and backs up this node's possibly stale state. */
+/** The route's query parameters. */
+export interface BackupRequest {
+  /** Works without a quorum, and backs up this node's possibly stale state. */
+  unconfirmed?: boolean;
+  /** Fails unless the backup would contain this generation of the cluster's keys. */
+  generation?: number;
+  /** Leaves out the keys for encryption at rest. */
+  omitsDataKeys?: boolean | undefined;
+}
+
 export function createBackupRoute(options: BackupOptions): HttpHandler {
   return requireAdministrator(async (request): Promise<HttpResponse> => {
     if (request.method !== "GET") throw new StatusError("MethodNotAllowed", "use GET to download a backup");
-    const unconfirmed = new URLSearchParams(request.query).get("unconfirmed") === "true";
+    const query = new URLSearchParams(request.query);
+    const unconfirmed = query.get("unconfirmed") === "true";
     const { info, chunks } = await options.replica.backup(unconfirmed);
     const { node, version, settings } = options;
     const header: BackupHeader = { trivet: version, node, timeMs: options.nowMs(), ...info, settings };
-    const body = writeBackup(header, await options.secrets(unconfirmed), chunks);
+    const body = writeBackup(header, selectSecrets(await options.secrets(unconfirmed), query), chunks);
     // If the client disconnects, release the snapshot immediately instead of after its idle timeout.
     request.signal.addEventListener("abort", () => void body.return(undefined));
     return { status: 200, headers: { "content-type": "application/octet-stream" }, body };
   });
+}
+
+function selectSecrets(secrets: BackupSecrets, query: URLSearchParams): BackupSecrets {
+  const { authorities, encryptionKeys = {} } = secrets;
+  if (query.has("generation") && Number(query.get("generation")) !== generationOf(authorities))
+    throw new StatusError("Conflict", "the cluster's keys changed during the backup");
+  const omits = query.get("omitsDataKeys") === "true" && Object.keys(encryptionKeys).length > 0;
+  return omits ? { authorities, needsNodeKey: true } : secrets;
 }
 
 /**

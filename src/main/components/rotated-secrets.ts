@@ -12,7 +12,10 @@ export function nodeSecrets(node: ControlPlaneContext, _api: NodeApi): RotatedSe
 export function clusterSecrets(
   _node: ControlPlaneContext,
   _api: NodeApi,
-  _services: ClusterServices,
+  services: ClusterServices,
 ): RotatedSecret[] {
-  return [];
+  return [
+    // This step is last, so that its backup contains all the new secrets.
+    { name: "backup settings", replace: async () => services.backups?.useNewKeys() },
+  ];
 }

@@ -15,7 +15,7 @@ import { withAdminClient } from "./node-access.ts";
 const { server: identity } = (await chainCases())[0]!;
 const calls: Record<string, (dataDir: string) => Promise<unknown>> = {
   "a management call": (dataDir) => callManagement(dataDir, "GET", "status"),
-  "a backup": (dataDir) => withBackup(dataDir, false, json),
+  "a backup": (dataDir) => withBackup(dataDir, {}, json),
   "an API request": (dataDir) => withAdminClient(dataDir, (client) => client.getPath("/version")),
 };
 

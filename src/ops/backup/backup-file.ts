@@ -45,7 +45,7 @@ export function saveBackup(
     reportedMs = Date.now();
     report(`${formatMebibytes(sizeBytes)} so far`);
   };
-  return withBackup(dataDir, unconfirmed, (source) =>
+  return withBackup(dataDir, { unconfirmed }, (source) =>
     typeof target === "string"
       ? writeBackupFile(target, source, onProgress, passphrase)
       : writeEncrypted(passphrase, target, (write) => copyBackup(source, write, onProgress)),

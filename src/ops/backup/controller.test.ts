@@ -3,6 +3,10 @@ import { once } from "node:events";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
+import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
+import { initialPosition, phases } from "#cluster/pki/phases.ts";
+import { trustOf } from "#cluster/pki/trust.ts";
+import type { BackupJob } from "./take.ts";
 import { createClient } from "#kube/client/client.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import type { BackupControllerOptions } from "./controller.ts";
@@ -13,6 +17,9 @@ import { seal } from "./seal.ts";
 import { resolvePolicy } from "./settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
+const first = await createAuthorities();
+const second = await createSuccessor(first, 0);
+const generations = [first, second, await createSuccessor(second, 0)];
 const toDirectory = { ...defaultPolicy, schedule: "10m" };
 const toBucket = resolvePolicy({ to: "s3://b", s3Endpoint: "s3.test" }, toDirectory, {
   AWS_ACCESS_KEY_ID: "id",
@@ -113,6 +120,68 @@ test("a user with access to Secrets can neither read the credentials nor redirec
   assert.match(n1.status()?.problems[0] ?? "", /not written by this cluster/);
 });
 
+test("a routine rotation keeps the destination, and ends with a backup of the new keys", async (t) => {
+  const { start, advanceMinutes, rotate, jobs } = await setUp(t);
+  const n1 = start("n1", true);
+  await n1.setPolicy({ ...toBucket, schedule: "@yearly" });
+  await advanceMinutes(1);
+  await rotate(false);
+  await rotate(false);
+  assert.deepEqual(
+    jobs.map((job) => `${job.destination.type} ${job.generation}`),
+    ["s3 1", "s3 2", "s3 3"],
+  );
+  assert.deepEqual(n1.status()?.problems, []);
+});
+
+test("a hung destination does not block a rotation", async (t) => {
+  const { start, rotate, storage, jobs } = await setUp(t);
+  storage.state = "hanging";
+  await start("n1", true).setPolicy(toBucket);
+  await rotate(false);
+  assert.equal(jobs.at(-1)?.generation, 2);
+});
+
+for (const [secret, replaced] of Object.entries({
+  passphrase: { ...toBucket, passphrase: "a new passphrase" },
+  "S3 key": resolvePolicy({ to: "s3://b", s3Endpoint: "s3.test" }, toDirectory, {
+    AWS_ACCESS_KEY_ID: "id",
+    AWS_SECRET_ACCESS_KEY: "new",
+  }),
+}))
+  test(`after a lock-out, backups stay on the nodes until the ${secret} changes`, async (t) => {
+    const { start, advanceMinutes, rotate, jobs, destinations } = await setUp(t);
+    const [n1, n2] = [start("n1", true), start("n2", false)];
+    await n1.setPolicy({ ...toBucket, passphrase: "an old passphrase", volumes: true });
+    await advanceMinutes(1);
+    assert.deepEqual(destinations(), ["s3"]);
+    await rotate(true);
+    await rotate(false);
+    await n2.setPolicy({ ...toBucket, schedule: "5m" });
+    await advanceMinutes(1);
+    assert.deepEqual(n2.status()?.last?.nodes, ["n1", "n2"]);
+    assert.match(n2.status()!.problems.join(), /^backups to s3:\/\/b are on hold/);
+    await n1.takeNow("manual");
+    assert.ok(jobs.every((job) => !job.volumes && (job.passphrase ?? job.omitsDataKeys)));
+    assert.deepEqual(destinations(), ["directory"]);
+    await n2.setPolicy(replaced);
+    await advanceMinutes(1);
+    assert.deepEqual(destinations(), ["s3"]);
+    assert.deepEqual(n2.status()?.problems, []);
+  });
+
+test("a policy that a retired key sealed cannot redirect backups", async (t) => {
+  const { start, rotate, client, destinations } = await setUp(t);
+  const n1 = start("n1", true);
+  await n1.setPolicy(toDirectory);
+  await rotate(true);
+  assert.deepEqual(n1.status()?.problems, []);
+  const data = { policy: seal(first.serviceAccountKey, "policy", { ...toBucket, sinceMs: 1 }) };
+  await client.patch(secrets, "kube-system", "trivet-backups", "merge", { data });
+  await rotate(false);
+  assert.deepEqual(destinations(), ["directory"]);
+});
+
 async function setUp(t: TestContext) {
   const api = testServer();
   const controllers: BackupController[] = [];
@@ -128,10 +197,13 @@ async function setUp(t: TestContext) {
   });
   const clock = new SimulatedClock();
   const attempts: string[] = [];
+  const jobs: BackupJob[] = [];
+  let position = initialPosition;
   const storage = { state: "healthy" };
   const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const start = (node: string, isLeader: boolean): BackupController => {
     const run: BackupControllerOptions["run"] = async (job, signal) => {
+      jobs.push(job);
       attempts.push(`${node} ${new Date(job.timeMs).toISOString().slice(14, 19)}`);
       if (storage.state === "full") throw new Error("full");
       if (storage.state === "hanging") await once(signal, "abort");
@@ -144,7 +216,8 @@ async function setUp(t: TestContext) {
       clock,
       logger,
       run,
-      clusterKey: "key",
+      trust: () => trustOf({ position, generations }),
+      hasExternalKey: true,
       dataDir: "/data",
       cacheDestination: ignore,
     };
@@ -155,5 +228,16 @@ async function setUp(t: TestContext) {
     clock.setTimer(minutes * 60_000, ignore);
     return clock.runUntil(clock.monotonicMs() + minutes * 60_000, () => attempts.length);
   };
-  return { start, advanceMinutes, attempts, storage, client };
+  const rotate = async (isImmediate: boolean): Promise<void> => {
+    const generation = position.generation + 1;
+    for (const phase of phases) {
+      position = { generation, phase, isImmediate };
+      for (const controller of controllers) controller.onKeysChanged();
+      if (phase === "rekey") await controllers[0]!.reseal();
+      await advanceMinutes(10);
+    }
+  };
+  /** Returns the kinds of destination that backups went to since the last call. */
+  const destinations = (): string[] => [...new Set(jobs.splice(0).map((job) => job.destination.type))];
+  return { start, rotate, jobs, destinations, advanceMinutes, attempts, storage, client };
 }

@@ -9,7 +9,9 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
+import { generationOf } from "#cluster/pki/authorities.ts";
 import { stateSecret } from "./addresses.ts";
+import { describeHold, effectivePolicy, keepsHold } from "./hold.ts";
 import { nextStep } from "./next-step.ts";
 import { clusterTag, floorToSecond } from "./names.ts";
 import type { Policy } from "./policy.ts";
@@ -31,6 +33,8 @@ export interface Membership {
 export interface BackupControllerOptions extends SharedStateOptions {
   node: string;
   dataDir: string;
+  /** Whether the node's key for encryption at rest is stored outside the data directory. */
+  hasExternalKey: boolean;
   run(job: BackupJob, signal: AbortSignal, report: (progress: string) => void): Promise<BackupResult>;
   cacheDestination(entry: CachedDestination | undefined): void;
 }
@@ -75,6 +79,17 @@ export class BackupController {
       this.#onChange();
   }
 
+  /** Must be called as soon as `trust` has changed. */
+  onKeysChanged(): void {
+    if (this.#shared.exists) this.#onChange();
+  }
+
+  /** Seals the policy with the current key. As after every change of the policy, a scheduled backup is then due. */
+  async reseal(): Promise<void> {
+    const policy = await this.readPolicy();
+    if (policy !== noPolicy) await this.setPolicy(policy);
+  }
+
   async readPolicy(): Promise<ActivePolicy> {
     await this.#shared.refresh();
     return this.#policy;
@@ -86,6 +101,7 @@ export class BackupController {
     const collidesWithPrevious = previous.sinceMs >= nowMs && previous.sinceMs < nowMs + clockSkewMs;
     await this.#shared.setPolicy({
       ...policy,
+      ...(keepsHold(previous, policy) && { isHeld: true }),
       sinceMs: collidesWithPrevious ? previous.sinceMs + 1000 : nowMs,
     });
   }
@@ -113,11 +129,13 @@ export class BackupController {
   status(): BackupStatus | undefined {
     if (!this.#shared.exists) return undefined;
     const { dataDir, clock } = this.#options;
-    const status = backupStatus(this.#policy, this.#outcomes(), {
+    const status = backupStatus(effectivePolicy(this.#policy), this.#outcomes(), {
       ...this.#membership,
       dataDir,
       nowMs: clock.nowMs(),
     });
+    if (this.#policy.isHeld && status.next !== undefined)
+      status.problems.push(describeHold(this.#policy, dataDir));
     return this.#policy === noPolicy ? { ...status, problems: [forgedSecretMessage] } : status;
   }
 
@@ -136,7 +154,7 @@ export class BackupController {
   #onChange(): void {
     const previous = this.#policy;
     this.#policy = this.#shared.policy ?? noPolicy;
-    if (previous.sinceMs !== this.#policy.sinceMs) {
+    if (previous.sinceMs !== this.#policy.sinceMs || previous.isHeld !== this.#policy.isHeld) {
       this.#running?.abort(new Error("the backup settings changed during the backup"));
       this.#failed.count = 0;
     }
@@ -164,7 +182,7 @@ export class BackupController {
     this.#timer?.cancel();
     await this.#publishOutcome();
     if (this.#isClosed) return;
-    const step = nextStep(this.#policy, {
+    const step = nextStep(effectivePolicy(this.#policy), {
       node,
       isLeader: this.#membership.isLeader,
       outcomes: this.#outcomes(),
@@ -180,7 +198,9 @@ export class BackupController {
   async #attempt(spec: Omit<BackupSpec, "cluster">, slotMs?: number): Promise<BackupResult> {
     if (this.#isClosed) throw new Error("the node is stopping");
     const { node, dataDir, clock, logger } = this.#options;
-    const { destination, passphrase, sinceMs } = this.#policy;
+    const policy = effectivePolicy(this.#policy);
+    const { destination, passphrase, sinceMs, isHeld } = policy;
+    const generation = generationOf(this.#options.trust().settled);
     const previous = this.#outcomes().find((each) => each.node === node);
     const base = {
       node,
@@ -189,7 +209,7 @@ export class BackupController {
       slotMs: previous?.sinceMs === sinceMs ? previous.slotMs : undefined,
     };
     const running = (this.#running = new AbortController());
-    const volumes = spec.volumes ?? this.#policy.volumes;
+    const volumes = spec.volumes ?? policy.volumes;
     const hours = timeoutHours({ volumes });
     const deadline = clock.setTimer(hours * 3_600_000, () =>
       running.abort(new Error(`timed out after ${hours} hours`)),
@@ -203,6 +223,8 @@ export class BackupController {
         destination,
         passphrase,
         volumes,
+        generation,
+        omitsDataKeys: isHeld && passphrase === undefined && this.#options.hasExternalKey,
       };
       const result = await this.#options.run(job, running.signal, (text) => (this.#progress = text));
       this.#failed.count = 0;
@@ -218,7 +240,7 @@ export class BackupController {
       });
       return result;
     } catch (error) {
-      if (this.#isClosed || sinceMs !== this.#policy.sinceMs) throw error;
+      if (this.#isClosed || sinceMs !== this.#policy.sinceMs || isHeld !== this.#policy.isHeld) throw error;
       this.#failed = { count: this.#failed.count + 1, atMs: clock.monotonicMs() };
       this.#recordOutcome({ ...base, trouble: `the backup failed: ${errorMessage(error)}` });
       throw error;

@@ -8,6 +8,7 @@ import { formatMebibytes } from "#lib/async/progress.ts";
 import { queryManagement } from "#ops/admin-client/management-client.ts";
 import { routeName } from "./addresses.ts";
 import { forkBackupJob } from "./fork-job.ts";
+import { describeHold, effectivePolicy } from "./hold.ts";
 import { checkLabel } from "./names.ts";
 import { fetchClusterTag } from "./node-backup.ts";
 import { destinationLocation, requirePassphrase, timeoutHours } from "./policy.ts";
@@ -34,7 +35,9 @@ export async function takeManualBackup(
   { dataDir, volumeProcess, ...settings }: BackupSettings & { dataDir: string; volumeProcess: URL },
 ): Promise<ManualBackup> {
   checkLabel(label);
-  const { policy } = await readPolicy(dataDir);
+  const { policy: stored } = await readPolicy(dataDir);
+  if (stored.isHeld) context.progress.line(`warning: ${describeHold(stored, dataDir)}`);
+  const policy = effectivePolicy(stored);
   const { destination: configured, passphrase } = policy;
   const volumes = settings.volumes ?? policy.volumes;
   if (volumes) requirePassphrase(policy);

@@ -5,20 +5,23 @@ import * as v from "valibot";
 import { NotRunningError, StatusError } from "#lib/base/errors.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
+import type { BackupRequest } from "#cluster/recovery/backup.ts";
 import { readBackupHeader } from "#cluster/recovery/backup.ts";
 import { localNodeTimeouts, readAdminAccess } from "#ops/admin-client/local-access.ts";
 import { clusterTag } from "./names.ts";
 
-/** With `unconfirmed`, the node does not need a quorum. Rejects with a StatusError if the node returns an error. */
+/** Rejects with a StatusError if the node returns an error. */
 export async function withBackup<T>(
   dataDir: string,
-  unconfirmed: boolean,
+  { unconfirmed, generation, omitsDataKeys }: BackupRequest,
   use: (source: AsyncIterable<Uint8Array>) => Promise<T>,
   signal = new AbortController().signal,
 ): Promise<T> {
   const transport = httpsTransport({ ...readAdminAccess(dataDir), ...localNodeTimeouts });
   try {
-    const query = unconfirmed ? "unconfirmed=true" : "";
+    const query = Object.entries({ unconfirmed, generation, omitsDataKeys })
+      .flatMap(([name, value]) => (value ? `${name}=${value}` : []))
+      .join("&");
     const { status, body } = await transport
       .handler({
         method: "GET",
@@ -46,7 +49,7 @@ export async function withBackup<T>(
 
 /** Returns the short form of the cluster ID, which ends the names of this node's backups. */
 export async function fetchClusterTag(dataDir: string): Promise<string> {
-  return clusterTag((await withBackup(dataDir, false, readBackupHeader)).clusterId);
+  return clusterTag((await withBackup(dataDir, {}, readBackupHeader)).clusterId);
 }
 
 function parseErrorMessage(responseBody: string): string {

@@ -2,12 +2,17 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
+import { createAuthorities } from "#cluster/pki/authorities.ts";
+import { CurrentPki } from "#cluster/pki/current-pki.ts";
+import type { NodePki } from "#cluster/pki/pki.ts";
+import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { defaultPolicy } from "./policy.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
 import { volumeProcess } from "#storage/backup/on-demand.ts";
 import { startBackups } from "./on-demand.ts";
 
+const trust = trustOf(settledState(await createAuthorities()));
 const path = "/trivet/v1/scheduled-backups";
 const ignore = (): void => undefined;
 
@@ -47,7 +52,8 @@ async function startNode(t: TestContext, reachReplica = () => Promise.resolve())
     node: "n1",
     dataDir: "/nowhere",
     volumeProcess,
-    clusterKey: "key",
+    currentPki: new CurrentPki({ trust } as NodePki),
+    hasExternalKey: false,
     client: createClient({
       transport: (request) => api.handler({ ...request, user: admin }),
       userAgent: "test",

@@ -12,6 +12,8 @@ import type { BackupService, BackupServiceOptions } from "./service.ts";
 export interface NodeBackups {
   status(): BackupStatus | undefined;
   metrics(): string;
+  /** The last step of a key rotation: seals the policy again, and starts a backup without waiting for it. */
+  useNewKeys(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -31,6 +33,7 @@ export function startBackups(
       }));
   const { cache } = storedOf(api.registry.builtIn("", "secrets"));
   const key = `${cache.keyPrefix}${stateSecret.namespace}/${stateSecret.name}`;
+  const controller = async () => (cache.get(key) === undefined ? undefined : (await load()).controller);
   const loadIfConfigured = (): void => {
     if (loading !== undefined || cache.get(key) === undefined) return;
     load().catch((error: unknown) => {
@@ -46,6 +49,9 @@ export function startBackups(
   return {
     status: () => loaded?.controller.status(),
     metrics: () => loaded?.controller.metrics() ?? "",
+    async useNewKeys() {
+      await (await controller())?.reseal();
+    },
     async close() {
       unsubscribe();
       removeRoute();

@@ -7,14 +7,16 @@ import type { BackupControllerOptions, Membership } from "./controller.ts";
 import { BackupController } from "./controller.ts";
 import { writeDestinationCache } from "./destination-cache.ts";
 import { handleBackupRequest } from "./route.ts";
+import type { CurrentPki } from "#cluster/pki/current-pki.ts";
 import type { HttpRequest } from "#lib/base/http.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { ReplicaHandle, ReplicaStatus } from "#datastore/replica/types.ts";
 
 export interface BackupServiceOptions extends Omit<
   BackupControllerOptions,
-  "clock" | "run" | "cacheDestination"
+  "clock" | "run" | "cacheDestination" | "trust"
 > {
+  currentPki: CurrentPki;
   replica: Pick<ReplicaHandle, "status" | "onStatus">;
   /** See `ForkOptions`. */
   volumeProcess: URL;
@@ -27,6 +29,7 @@ export interface BackupService {
 }
 
 export async function startBackupService({
+  currentPki,
   replica,
   volumeProcess,
   ...options
@@ -34,6 +37,7 @@ export async function startBackupService({
   const controller = new BackupController(
     {
       ...options,
+      trust: () => currentPki.pki.trust,
       clock: systemClock,
       run: (job, signal, report) => forkBackupJob(job, { volumeProcess, signal, report }),
       cacheDestination: (entry) => writeDestinationCache(options.dataDir, entry),
@@ -41,11 +45,13 @@ export async function startBackupService({
     membershipOf(await replica.status()),
   );
   const unsubscribe = replica.onStatus((status) => controller.setMembership(membershipOf(status)));
+  const unsubscribeFromKeys = currentPki.onChange(() => controller.onKeysChanged());
   return {
     controller,
     handleRequest: (request) => handleBackupRequest(controller, request),
     close() {
       unsubscribe();
+      unsubscribeFromKeys();
       controller.close();
     },
   };

@@ -7,7 +7,9 @@ import type { IndexedInformer } from "#kube/client/informer.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { Secret } from "#kube/kinds/types/core-v1.d.ts";
+import type { Trust } from "#cluster/pki/trust.ts";
 import { stateSecret } from "./addresses.ts";
+import { needsHold } from "./hold.ts";
 import { seal, unseal } from "./seal.ts";
 import type { Outcome, ActivePolicy } from "./state.ts";
 import { outcomeSchema, activePolicySchema } from "./state.ts";
@@ -16,8 +18,7 @@ export interface SharedStateOptions {
   client: Client;
   clock: Clock;
   logger: Logger;
-  /** A private key that all control-plane nodes share, and that survives a restore. */
-  clusterKey: string;
+  trust(): Trust;
 }
 
 const secrets = { group: "", version: "v1", plural: "secrets" };
@@ -37,7 +38,10 @@ export class SharedState {
 
   /** Returns undefined if there is no policy, or if it was not sealed by this cluster. */
   get policy(): ActivePolicy | undefined {
-    return this.#read(activePolicySchema, policyEntry);
+    const found = this.#read(activePolicySchema, policyEntry);
+    if (found === undefined) return undefined;
+    const { value, key } = found;
+    return needsHold(value, key, this.#options.trust()) ? { ...value, isHeld: true } : value;
   }
 
   get exists(): boolean {
@@ -46,7 +50,7 @@ export class SharedState {
 
   get outcomes(): Outcome[] {
     const entries = Object.keys(this.#secret?.data ?? {}).filter((entry) => entry !== policyEntry);
-    return entries.flatMap((entry) => this.#read(outcomeSchema, entry) ?? []);
+    return entries.flatMap((entry) => this.#read(outcomeSchema, entry)?.value ?? []);
   }
 
   /** Updates the cache, so that it includes every write that any node acknowledged before the call. */
@@ -59,8 +63,8 @@ export class SharedState {
   }
 
   async setPolicy(policy: ActivePolicy): Promise<void> {
-    const { client, clusterKey } = this.#options;
-    const data = { [policyEntry]: seal(clusterKey, policyEntry, policy) };
+    const { client } = this.#options;
+    const data = this.#seal(policyEntry, policy);
     const secret: Secret = { apiVersion: "v1", kind: "Secret", metadata: { namespace, name }, data };
     try {
       this.#informer.apply(await client.create<Secret>(secrets, secret));
@@ -82,14 +86,22 @@ export class SharedState {
     return this.#informer.get(`${namespace}/${name}`);
   }
 
-  #read<T>(schema: Schema<T>, entry: string): T | undefined {
-    const json = unseal(this.#options.clusterKey, entry, this.#secret?.data?.[entry] ?? "");
-    return json && tryParseJson(schema, json);
+  #read<T>(schema: Schema<T>, entry: string): { value: T; key: string } | undefined {
+    for (const key of this.#options.trust().sealingKeys) {
+      const json = unseal(key, entry, this.#secret?.data?.[entry] ?? "");
+      const value = json && tryParseJson(schema, json);
+      if (value !== undefined) return { value, key };
+    }
+    return undefined;
+  }
+
+  #seal(entry: string, value: unknown): Record<string, string> {
+    return { [entry]: seal(this.#options.trust().sealingKeys[0]!, entry, value) };
   }
 
   async #write(entry: string, value: unknown): Promise<void> {
-    const { client, clusterKey } = this.#options;
-    const data = { [entry]: seal(clusterKey, entry, value) };
+    const { client } = this.#options;
+    const data = this.#seal(entry, value);
     this.#informer.apply(await client.patch<Secret>(secrets, namespace, name, "merge", { data }));
   }
 }

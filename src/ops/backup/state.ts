@@ -6,8 +6,13 @@ import { formatRetention } from "./retention.ts";
 import { nextSlotMs, parseSchedule } from "./schedule.ts";
 import { backupNameSchema } from "./names.ts";
 
-/** `sinceMs` is the time when the policy was set, and identifies it. */
-export const activePolicySchema = v.object({ ...policySchema.entries, sinceMs: v.number() });
+export const activePolicySchema = v.object({
+  ...policySchema.entries,
+  /** The time when the policy was set, which identifies it. */
+  sinceMs: v.number(),
+  /** See `hold.ts`. */
+  isHeld: v.exactOptional(v.boolean()),
+});
 export type ActivePolicy = v.InferOutput<typeof activePolicySchema>;
 
 /** The result of a node's latest backup attempt. */

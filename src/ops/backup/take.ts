@@ -1,6 +1,7 @@
 /** Takes one backup, stores it at a destination, and then applies the retention rule. */
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
+import type { BackupRequest } from "#cluster/recovery/backup.ts";
 import { copyBackup } from "#cluster/recovery/backup.ts";
 import { writeEncrypted } from "#apiserver/encryption/passphrase.ts";
 import type { StoredBackup } from "./destination.ts";
@@ -29,7 +30,7 @@ export interface BackupSpec {
   volumes?: boolean | undefined;
 }
 
-export interface BackupJob extends BackupSpec {
+export interface BackupJob extends BackupSpec, BackupRequest {
   /** The data directory of the running node to back up. */
   dataDir: string;
   destination: Destination;
@@ -64,7 +65,7 @@ export async function takeLocalBackup(
 export function takeBackup(job: BackupJob, signal?: AbortSignal): Promise<BackupResult> {
   return storeBackup(openStorage(job.destination, job.dataDir, signal), job, (write) =>
     writeEncrypted(job.passphrase, write, (each) =>
-      withBackup(job.dataDir, false, (source) => copyBackup(source, each), signal),
+      withBackup(job.dataDir, job, (source) => copyBackup(source, each), signal),
     ),
   );
 }

@@ -47,7 +47,7 @@ export async function queryLocalState(
  */
 async function commitState(context: OperationContext, dataDir: string): Promise<number | undefined> {
   try {
-    return (await withBackup(dataDir, false, readBackupHeader)).revision;
+    return (await withBackup(dataDir, {}, readBackupHeader)).revision;
   } catch (error) {
     if (error instanceof NotRunningError)
       context.progress.line(
