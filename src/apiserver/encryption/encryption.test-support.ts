@@ -7,6 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
+import { createAuthorities } from "#cluster/pki/authorities.ts";
+import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { ConfigReloader } from "#kube/config-file/reloader.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import type { HttpRequest } from "#lib/base/http.ts";
@@ -22,6 +24,7 @@ import { providerNameIn } from "./provider.ts";
 import type { PageResult } from "./rewrite.ts";
 
 export const silentLogger = { debug() {}, info() {}, warn() {}, error() {} };
+export const firstTrust = trustOf(settledState(await createAuthorities()));
 export const secrets = "/api/v1/namespaces/default/secrets";
 
 /** Shortens retry delays. Timeouts, which are ten seconds or more, are unchanged. */
@@ -71,7 +74,7 @@ export class TestCluster {
       configPath: undefined,
       reloader,
       node,
-      clusterKey: "shared control-plane secret",
+      trust: () => firstTrust,
       isFounder: node === "n1",
       mayRollBack: () => false,
       controlPlane: async () => this.members,

@@ -9,7 +9,7 @@ import { readJournal } from "#ops/undo/journal/read.ts";
 import { Recorder } from "#ops/undo/journal/recorder.ts";
 import { listSegments } from "#ops/undo/journal/segments.ts";
 import { keysOnDisk, restoreDataKeys, withDecrypt } from "./offline.ts";
-import { silentLogger, secrets, TestCluster } from "./encryption.test-support.ts";
+import { firstTrust, silentLogger, secrets, TestCluster } from "./encryption.test-support.ts";
 import { allowDiscardingKeys, defaultKeyPath, KeyFiles } from "./own/key-files.ts";
 import { readKeyring, recipientOf, requestKeys } from "./own/keyring.ts";
 import { nodeKeyOf, randomSecret } from "#lib/crypto/sealed-box.ts";
@@ -127,12 +127,11 @@ test("a key request without the control-plane secret is not granted", async (t) 
   const cluster = new TestCluster(t);
   const n1 = await cluster.start("n1");
   await n1.api.ready();
-  await requestKeys(cluster.stored, recipientOf("a guess", "witness", nodeKeyOf(randomSecret()).publicKey));
-  await until(
-    async () => (await readKeyring(cluster.stored)).requests.length === 0,
-    "the request to be processed",
-  );
-  assert.deepEqual((await n1.status()).holders, ["n1"]);
+  const guess = { ...firstTrust, signer: { ...firstTrust.signer, serviceAccountKey: "a guess" } };
+  await requestKeys(cluster.stored, recipientOf(guess, "witness", nodeKeyOf(randomSecret()).publicKey));
+  await (await cluster.start("n2", { controlPlane: async () => ["n1", "n2"] })).api.ready();
+  assert.deepEqual((await readKeyring(cluster.stored)).requests, []);
+  assert.deepEqual((await n1.status()).holders, ["n1", "n2"]);
 });
 
 test("a lost or wrong node key is reported without changing data, and is recovered from a backup or another node", async (t) => {

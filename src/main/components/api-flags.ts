@@ -67,7 +67,7 @@ export async function startNodeAuthentication(
 }
 
 export function startNodeEncryption(
-  { dataDir, identity, replica, currentPki: certificates, logger }: ControlPlaneContext,
+  { dataDir, identity, replica, currentPki, logger }: ControlPlaneContext,
   files: ApiFiles,
 ): Promise<Encryption> {
   return startEncryption({
@@ -76,7 +76,7 @@ export function startNodeEncryption(
     configPath: files.flags["encryption-provider-config"],
     reloader: files.reloader,
     node: identity.name,
-    clusterKey: certificates.pki.trust.signer.serviceAccountKey,
+    trust: () => currentPki.pki.trust,
     // Only the first node of a new cluster has no `grant`, the leader's response to a join request.
     isFounder: identity.state === "creating" && identity.grant === undefined,
     mayRollBack: () => existsSync(nodePaths(dataDir).previousRelease),

@@ -1,20 +1,28 @@
 /** Lists what a key rotation replaces besides the CAs and the ServiceAccount key. Only a rotation loads this file. */
+import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.ts";
 import type { RotatedSecret } from "#cluster/rotation/secret.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ClusterServices, ControlPlaneContext } from "./context.ts";
 
 /** Each control-plane node replaces these keys of its own. */
-export function nodeSecrets(node: ControlPlaneContext, _api: NodeApi): RotatedSecret[] {
-  return [{ name: "WireGuard key", replace: async () => node.mesh?.rotate() }];
+export function nodeSecrets(node: ControlPlaneContext, api: NodeApi): RotatedSecret[] {
+  return [
+    // A refresh replaces a node key that is older than the node's position.
+    { name: "encryption node key", replace: () => api.encryption.keys.refresh() },
+    { name: "WireGuard key", replace: async () => node.mesh?.rotate() },
+  ];
 }
 
 /** The leader replaces these secrets in this order, after the nodes have replaced theirs. */
 export function clusterSecrets(
   _node: ControlPlaneContext,
-  _api: NodeApi,
+  api: NodeApi,
   services: ClusterServices,
 ): RotatedSecret[] {
   return [
+    // This step is first, because later steps write Secrets.
+    { name: "encryption key", replace: () => replaceDataKey(api.encryption) },
+    { name: "encryption of stored Secrets", replace: () => rewriteSecrets(api.encryption) },
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.useNewKeys() },
   ];

@@ -2,7 +2,7 @@
  * Manages a node's key file and its local copy of the data keys, which is sealed with the node key. CLI commands use
  * the copy while the node is down, and a restored node gets a backup's keys through it.
  */
-import { closeSync, existsSync, fsyncSync, openSync, statSync, writeSync } from "node:fs";
+import { closeSync, existsSync, fsyncSync, lstatSync, openSync, statSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import * as v from "valibot";
 import { ConfigFileError, readConfigFile } from "#kube/config-file/input-file.ts";
@@ -13,6 +13,8 @@ import { sealBox, nodeKeyOf, randomSecret, openBox } from "#lib/crypto/sealed-bo
 
 const credentialName = "trivet-encryption-key";
 const minSecretLength = 32;
+/** Begins each key that a key rotation has generated. */
+const rotatedPrefix = "rotation-";
 
 export class KeyFiles {
   /** The path of the active key file. */
@@ -58,6 +60,27 @@ export class KeyFiles {
     return this.#keys[0]!;
   }
 
+  /**
+   * Generates one new node key for each rotation, unless the user supplies the key. The file keeps the earlier keys until
+   * `removeReplacedKeys`, so a crash loses nothing.
+   */
+  replaceKey(rotationId: string): void {
+    const prefix = `${rotatedPrefix}${rotationId}:`;
+    const text = this.#readManagedFile();
+    if (text === undefined) return;
+    if (!text.startsWith(prefix)) writeFileAtomicSync(this.path, `${prefix}${randomSecret()}\n${text}`);
+    this.#keys = readKeyFile(this.path);
+  }
+
+  /** Call this only once the active key can decrypt everything. */
+  removeReplacedKeys(): void {
+    if (this.#keys.length === 1) return;
+    const [active = ""] = this.#readManagedFile()?.split("\n") ?? [];
+    if (!active.startsWith(rotatedPrefix)) return;
+    writeFileAtomicSync(this.path, `${active}\n`);
+    this.#keys = readKeyFile(this.path);
+  }
+
   /** Returns all data keys that this node can decrypt from its local copy and from `boxes`. */
   open(boxes: readonly string[] = []): DataKeys {
     const all = [readIfExists(this.#copyPath) ?? "", ...boxes];
@@ -93,6 +116,13 @@ export class KeyFiles {
     } finally {
       closeSync(descriptor);
     }
+  }
+
+  /** Returns undefined if the user keeps the key outside the data directory. */
+  #readManagedFile(): string | undefined {
+    if (this.path !== this.#defaultPath || lstatSync(this.path, { throwIfNoEntry: false })?.isSymbolicLink())
+      return undefined;
+    return readIfExists(this.path) ?? "";
   }
 }
 

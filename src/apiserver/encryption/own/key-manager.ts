@@ -3,7 +3,9 @@
  * its node key), or requests one and waits. Once it has the keys, it grants other nodes' requests. Joining, losing a
  * node key and replacing a node key therefore all use the same path.
  */
-import { randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
+import { keyUseAt } from "#cluster/pki/phases.ts";
+import type { Trust } from "#cluster/pki/trust.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import { FatalError, StatusError } from "#lib/base/errors.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
@@ -21,8 +23,8 @@ export interface KeyManagerOptions {
   transformer: Transformer;
   files: KeyFiles;
   node: string;
-  /** A secret that only control-plane nodes have. */
-  clusterKey: string;
+  /** Returns the cluster's keys, with which a node proves that it may receive the data keys. */
+  trust(): Trust;
   /**
    * True if this node creates the cluster. Encryption is then on from the start, unless the datastore already has
    * objects.
@@ -114,17 +116,13 @@ export class KeyManager {
   async addKey(): Promise<void> {
     await this.#updateKeyring(async (keyring = { keys: [], holders: [] }) => {
       const nodes = await this.#options.controlPlane();
-      const holders = keyring.holders.filter(
-        ({ node }) => nodes.includes(node) || node === this.#options.node,
-      );
-      const isReady =
-        keyring.keys.length > 0 || nodes.every((name) => holders.some(({ node }) => node === name));
+      const members = keyring.holders.filter(({ node }) => nodes.includes(node));
+      const isReady = keyring.keys.length > 0 || this.#unregistered(keyring, nodes).length === 0;
       // Write the keyring even if it is unchanged, because the watch event prompts the other nodes to register.
-      return isReady ? this.#withNewKey({ ...keyring, holders }) : keyring;
+      return isReady ? this.#withNewKey(keyring.keys, this.#recipientsAmong(members)) : keyring;
     });
     if (this.keyring?.current !== undefined) return;
-    const holders = this.keyring?.holders.map(({ node }) => node) ?? [];
-    const unregistered = (await this.#options.controlPlane()).filter((name) => !holders.includes(name));
+    const unregistered = this.#unregistered(this.keyring, await this.#options.controlPlane());
     if (unregistered.length === 0) return this.addKey();
     throw new StatusError(
       "ServiceUnavailable",
@@ -172,23 +170,25 @@ export class KeyManager {
       files.clearDiscardMarker();
       if (Object.keys(this.#keys).length === 0) return;
       files.saveCopy(this.#keys);
+      files.removeReplacedKeys();
       return files.removeDefaultKey();
     }
   }
 
-  /** Returns the keyring to write, or undefined if no change is needed. */
+  /**
+   * Returns the keyring to write, or undefined if no change is needed. Entries that this node cannot verify cause no
+   * write, because their nodes may be in another phase of a key rotation, and would write them again.
+   */
   async #desiredKeyring({ keyring, requests }: StoredKeyring): Promise<Keyring | undefined> {
-    const { clusterKey } = this.#options;
     if (keyring === undefined) return (await this.#isNewCluster()) ? this.#firstKeyring() : undefined;
     if (keyring.keys.length === 0 && this.#options.mayRollBack()) return undefined;
+    const trust = this.#options.trust();
     const self = this.#self();
     const isHolder = keyring.holders.some(({ proof }) => proof === self.proof);
-    if (isHolder && requests.length === 0) return undefined;
-    const recipients = [...keyring.holders, ...requests, self].filter((each) =>
-      hasValidProof(clusterKey, each),
-    );
-    const newest = new Map(recipients.map((each) => [each.node, each]));
-    return { ...keyring, holders: this.#sealFor(this.#keys, [...newest.values()]) };
+    if (isHolder && !requests.some((each) => hasValidProof(trust, each))) return undefined;
+    const granted = sealFor(this.#keys, this.#recipientsAmong(requests));
+    const kept = keyring.holders.filter((holder) => granted.every((each) => each.node !== holder.node));
+    return { ...keyring, holders: [...kept, ...granted] };
   }
 
   async #isNewCluster(): Promise<boolean> {
@@ -198,22 +198,27 @@ export class KeyManager {
   }
 
   #firstKeyring(): Keyring {
-    return this.#withNewKey({ keys: [], holders: [{ ...this.#self(), box: "" }] });
+    return this.#withNewKey([], [this.#self()]);
   }
 
-  #withNewKey({ keys, holders }: Keyring): Keyring {
+  #withNewKey(keys: Keyring["keys"], holders: readonly Recipient[]): Keyring {
     const id = randomBytes(8).toString("hex");
     return {
       keys: [...keys, { id, createdMs: this.#options.clock.nowMs() }],
       current: id,
-      holders: this.#sealFor({ ...this.#keys, [id]: randomSecret() }, holders),
+      holders: sealFor({ ...this.#keys, [id]: randomSecret() }, holders),
     };
   }
 
-  #sealFor(keys: DataKeys, recipients: readonly Recipient[]): Keyring["holders"] {
-    return recipients
-      .filter((each) => hasValidProof(this.#options.clusterKey, each))
-      .map((each) => ({ ...each, box: sealBox(keys, each.publicKey) }));
+  /** Returns the entries of other nodes that may receive keys, and this node's own. */
+  #recipientsAmong(entries: readonly Recipient[]): Recipient[] {
+    const [self, trust] = [this.#self(), this.#options.trust()];
+    return [...entries.filter((each) => each.node !== self.node && hasValidProof(trust, each)), self];
+  }
+
+  #unregistered(keyring: Keyring | undefined, nodes: readonly string[]): string[] {
+    const holders = keyring?.holders.filter((each) => hasValidProof(this.#options.trust(), each)) ?? [];
+    return nodes.filter((name) => holders.every(({ node }) => node !== name));
   }
 
   #loadKeys(keyring: Keyring | undefined): void {
@@ -283,8 +288,18 @@ export class KeyManager {
     return holders.filter((node) => node !== this.#options.node && nodes.includes(node));
   }
 
+  /** First replaces a node key that a key rotation has outdated, so that no new proof names it. */
   #self(): Recipient {
-    const { clusterKey, node, files } = this.#options;
-    return recipientOf(clusterKey, node, files.key().publicKey);
+    const { node, files } = this.#options;
+    const trust = this.#options.trust();
+    const { nodeKeys } = keyUseAt(trust.position);
+    // A generation's number is not unique, because a restored cluster counts again.
+    const authority = trust.newest.predecessors?.[nodeKeys - 1]?.cluster ?? trust.newest.cluster.certificate;
+    if (nodeKeys > 1) files.replaceKey(hash("sha256", authority).slice(0, 16));
+    return recipientOf(trust, node, files.key().publicKey);
   }
+}
+
+function sealFor(keys: DataKeys, recipients: readonly Recipient[]): Keyring["holders"] {
+  return recipients.map((each) => ({ ...each, box: sealBox(keys, each.publicKey) }));
 }

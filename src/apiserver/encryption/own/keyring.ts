@@ -8,6 +8,9 @@ import * as v from "valibot";
 import type { Backend, Operation } from "#lib/backend/backend.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import { parseJson, tryParseJson } from "#lib/base/validate.ts";
+import type { Authorities } from "#cluster/pki/authorities.ts";
+import { keyUseAt } from "#cluster/pki/phases.ts";
+import type { Trust } from "#cluster/pki/trust.ts";
 import { encode } from "#cluster/state/stored-json.ts";
 
 export const keyringPrefix = "/trivet/encryption/";
@@ -74,14 +77,20 @@ export async function requestKeys(backend: Backend, recipient: Recipient): Promi
   await backend.transact({ compare: [], success: [put], failure: [] });
 }
 
-/** `clusterKey` is a secret that only control-plane nodes have. */
-export function recipientOf(clusterKey: string, node: string, publicKey: string): Recipient {
-  const proof = createHmac("sha256", clusterKey)
-    .update(`encryption ${node} ${publicKey}`)
-    .digest("base64url");
-  return { node, publicKey, proof };
+export function recipientOf({ signer, position }: Trust, node: string, publicKey: string): Recipient {
+  return { node, publicKey, proof: proofOf(signer, keyUseAt(position).nodeKeys, node, publicKey) };
 }
 
-export function hasValidProof(clusterKey: string, { node, publicKey, proof }: Recipient): boolean {
-  return recipientOf(clusterKey, node, publicKey).proof === proof;
+/** Rejects a proof by a retired generation, and a node key of an older generation than this node's own. */
+export function hasValidProof({ accepted, position }: Trust, { node, publicKey, proof }: Recipient): boolean {
+  return [keyUseAt(position).nodeKeys, position.generation].some((keyGeneration) =>
+    accepted.some((signer) => proofOf(signer, keyGeneration, node, publicKey) === proof),
+  );
+}
+
+function proofOf(signer: Authorities, keyGeneration: number, node: string, publicKey: string): string {
+  const purpose = keyGeneration === 1 ? "encryption" : `encryption-${keyGeneration}`;
+  return createHmac("sha256", signer.serviceAccountKey)
+    .update(`${purpose} ${node} ${publicKey}`)
+    .digest("base64url");
 }
