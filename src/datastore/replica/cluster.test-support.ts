@@ -30,12 +30,12 @@ export function testLogger(name: string): Logger {
 
 export class TestCluster {
   readonly directory = mkdtempSync(join(tmpdir(), "trivet-replica-"));
-  readonly #issue: PeerAuthority;
+  readonly issue: PeerAuthority;
   readonly handles: ReplicaHandle[] = [];
   readonly #overrides: Partial<ReplicaOptions>;
 
   private constructor(issue: PeerAuthority, overrides: Partial<ReplicaOptions>) {
-    this.#issue = issue;
+    this.issue = issue;
     this.#overrides = overrides;
   }
 
@@ -93,7 +93,7 @@ export class TestCluster {
     return startReplica({
       dataDir,
       listen: { host: "127.0.0.1", port: 0 },
-      tls: await this.#issue(name),
+      tls: await this.issue(name),
       logger: testLogger(name),
       mode: { type: "restart" },
       ...overrides,
@@ -149,7 +149,7 @@ export class TestCluster {
     return {
       dataDir: this.dataDir(at),
       listen: { host: "127.0.0.1", port: this.handles[at]?.port ?? (await freePort()) },
-      tls: await this.#issue(`node${at}`),
+      tls: await this.issue(`node${at}`),
       logger: testLogger(`node${at}`),
       ...this.#overrides,
     };

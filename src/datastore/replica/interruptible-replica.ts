@@ -56,9 +56,9 @@ export class InterruptibleReplica {
     return this.#opened;
   }
 
-  /** Sets the certificate for new connections. Established connections are unaffected. */
+  /** See `ReplicaHandle.setTls`. Safe to call during an outage. */
   setTls(tls: PeerTls): void {
-    this.opened.setTls(tls);
+    this.#opened.setTls(tls);
     this.#tls = tls;
   }
 
@@ -76,6 +76,8 @@ export class InterruptibleReplica {
     });
     if (this.#stopped) return;
     this.#opened = await this.#open(port, this.#tls);
+    // The certificate may have changed while the replica was opening.
+    if (this.#tls !== undefined) this.#opened.setTls(this.#tls);
     this.#down = false;
     this.#attach();
   }

@@ -258,7 +258,7 @@ export interface ReplicaHandle {
    * or the decisions. Changes to revisions and lag alone are not reported. Returns a function that unsubscribes.
    */
   onStatus(callback: (status: ReplicaStatus) => void): () => void;
-  /** Sets the certificates for new connections. */
+  /** Installs the certificates without reconnecting, and closes the connections of CAs that have left the bundle. */
   setTls(tls: PeerTls): Promise<void>;
   /** Transfers leadership if this replica leads, then stops. Idempotent. */
   stop(): Promise<void>;

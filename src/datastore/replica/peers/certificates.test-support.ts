@@ -22,7 +22,7 @@ export async function createPeerAuthority(): Promise<PeerAuthority> {
   const notBefore = new Date(Date.now() - 60_000);
   const notAfter = new Date(Date.now() + 3_600_000);
   const ca = await x509.X509CertificateGenerator.createSelfSigned({
-    name: "CN=test-peer-ca",
+    name: `CN=test-peer-ca-${webcrypto.randomUUID()}`,
     keys: caKeys,
     notBefore,
     notAfter,

@@ -96,7 +96,7 @@ export class PeerConnection {
     this.#lastReadMs = performance.now();
     this.#chunks.push(chunk);
     this.#buffered += chunk.length;
-    while (this.#buffered >= 4 && !this.#closed) {
+    while (this.#buffered >= 4 && !this.#socket.destroyed) {
       const frameBytes = this.#peekLength();
       if (frameBytes > maxFrameBytes) {
         this.close(`frame of ${frameBytes} bytes exceeds the size limit`);

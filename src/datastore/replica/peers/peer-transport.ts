@@ -22,6 +22,7 @@ import { rolledBackError } from "../damage/rollback-guard.ts";
 import { formatMemberId } from "../member-id.ts";
 import { AddressBook } from "./address-book.ts";
 import { PeerConnection, protocolVersion } from "./peer-connection.ts";
+import { PeerTrust } from "./peer-trust.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "../ports.ts";
 import { successionOf } from "./succession.ts";
 import type { PeerTls } from "../types.ts";
@@ -106,14 +107,14 @@ export class TlsTransport implements PeerTransport {
   /** The peers from `setPeers`, with the addresses from their member records. */
   #peers: Peer[] = [];
   readonly #formats: FormatRange;
-  #tls: PeerTls;
+  readonly #trust: PeerTrust;
   #events: PeerTransportEvents | undefined;
   #closed = false;
 
   private constructor(options: TlsTransportOptions) {
     this.#options = options;
     this.#formats = options.formats ?? supportedFormats;
-    this.#tls = options.tls;
+    this.#trust = new PeerTrust(options.tls);
     this.#addresses = options.addresses ?? new AddressBook();
     this.#server = createServer({ ...tlsOptions(options.tls), requestCert: true, rejectUnauthorized: true });
     this.#server.on("secureConnection", (socket) => this.#accept(socket));
@@ -195,10 +196,10 @@ export class TlsTransport implements PeerTransport {
     return link !== undefined && link.open && link.connection !== undefined && link.connection.send(frame);
   }
 
-  /** Sets the certificate for new connections. Established connections are unaffected. */
+  /** Moves the open connections to the new certificate, and closes those of CAs that have left the bundle. */
   setTls(tls: PeerTls): void {
-    this.#tls = tls;
     this.#server.setSecureContext(tlsOptions(tls));
+    this.#trust.setTls(tls);
   }
 
   async close(): Promise<void> {
@@ -222,7 +223,7 @@ export class TlsTransport implements PeerTransport {
     const socket = connect({
       host,
       port,
-      secureContext: createSecureContext(tlsOptions(this.#tls)),
+      secureContext: createSecureContext(tlsOptions(this.#trust.tls)),
       // The CA proves that the server is a peer. Its name is checked against the greeting instead of the host name.
       checkServerIdentity: () => undefined,
       servername: "trivet-replica",
@@ -237,6 +238,7 @@ export class TlsTransport implements PeerTransport {
         onGreeting: (greeting) => {
           clearTimeout(connectTimer);
           if (this.#handleRejection(link, greeting) || !this.#isExpected(link, greeting, socket)) return;
+          this.#trust.onOpen(socket, (frame) => connection.send(frame));
           link.instance = greeting.instance;
           link.rejectedSinceMs = undefined;
           link.open = true;
@@ -246,7 +248,10 @@ export class TlsTransport implements PeerTransport {
           this.#addresses.learn(link.peer, link.address);
           this.#learnMovedPeers(greeting);
         },
-        onFrame: (frame) => this.#events?.onFrame(link.peer.id, frame, (reply) => connection.send(reply)),
+        onFrame: (frame) => {
+          if (!this.#trust.consume(socket, frame))
+            this.#events?.onFrame(link.peer.id, frame, (reply) => connection.send(reply));
+        },
         onClose: (reason) => {
           clearTimeout(connectTimer);
           this.#onLinkClosed(link, connection, reason);
@@ -255,7 +260,9 @@ export class TlsTransport implements PeerTransport {
       this.#formats,
     );
     link.connection = connection;
-    socket.once("secureConnect", () => connection.greet(this.#greeting(link.channel)));
+    socket.once("secureConnect", () => {
+      if (this.#trust.admit(socket)) connection.greet(this.#greeting(link.channel));
+    });
   }
 
   #handleRejection(link: Link, { clusterId, duplicateOf, replaced }: Greeting): boolean {
@@ -371,7 +378,7 @@ export class TlsTransport implements PeerTransport {
   }
 
   #accept(socket: TLSSocket): void {
-    if (this.#closed) {
+    if (this.#closed || !this.#trust.admit(socket)) {
       socket.destroy();
       return;
     }
@@ -406,12 +413,14 @@ export class TlsTransport implements PeerTransport {
           }
           from = greeting.id;
           connection.greet(this.#greeting(greeting.channel));
+          this.#trust.onOpen(socket, (frame) => connection.send(frame));
           this.#learnAddress(greeting);
           this.#learnMovedPeers(greeting);
           this.#redialNow(greeting);
         },
         onFrame: (frame) => {
-          if (from !== undefined) this.#events?.onFrame(from, frame, (reply) => connection.send(reply));
+          if (from !== undefined && !this.#trust.consume(socket, frame))
+            this.#events?.onFrame(from, frame, (reply) => connection.send(reply));
         },
         onClose: () => this.#incoming.delete(connection),
       },
