@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { parse } from "yaml";
 import { execute } from "#lib/host/subprocess.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
+import { readReport } from "./test-runner/reports.ts";
 import { groupsOf, selectFiles } from "./test-runner/tiers.ts";
 
 test("every test file is in exactly one tier", () => {
@@ -46,4 +47,17 @@ test("a skip fails the run only if TRIVET_ALLOWED_SKIPS is set and does not list
     assert.equal(exitCode, expected);
     assert.match(stdout, /Skipped tests:\n {2}needs root.*\n.*skipping\.cjs: mounts/);
   }
+});
+
+test("a lane ends a file that keeps a handle open, and names it as a failure", async () => {
+  using reports = mkdtempDisposableSync(join(tmpdir(), "trivet-lane-"));
+  const file = join(reports.path, "leaking.cjs");
+  writeFileSync(file, `require("node:test")("leaks", () => void setInterval(() => {}, 1000));`);
+  const argv = ["scripts/test-runner/lane.ts", reports.path, "--test-timeout=2000", file];
+  const { exitCode } = await execute(process.execPath, argv, { env: { NODE_TEST_CONTEXT: undefined } });
+  assert.equal(exitCode, 1);
+  assert.match(
+    readReport(join(reports.path, encodeURIComponent(file))).failures,
+    /leaking.cjs did not finish/,
+  );
 });

@@ -40,7 +40,8 @@ const coverageFlags = [
 ];
 
 /** These files start first, so that no lane ends long after the others. */
-const longest = /upgrade|tutorial|wireguard|roles|outcomes|workloads|single-node|recovery|dashboard|eviction/;
+const longest =
+  /upgrade|keys|tutorial|wireguard|roles|outcomes|workloads|single-node|recovery|dashboard|eviction/;
 
 // Tests wait for much of their time, so there are more of them than cores.
 const unit: Runner = {
@@ -53,7 +54,8 @@ const endToEnd: Runner = {
   lanes: isRoot ? Math.min(3, availableParallelism() + 1) : 1,
   run: isRoot ? runOnTestHosts : runLocally,
 };
-const soak: Runner = { ...endToEnd, flags: ["--test-concurrency=1", "--test-timeout=7200000"], lanes: 1 };
+const scenarios: Runner = { ...endToEnd, flags: ["--test-concurrency=1", "--test-timeout=7200000"] };
+const soak: Runner = { ...scenarios, lanes: 1 };
 /** The guests are isolated already, and building them needs the network. */
 const machines: Runner = { flags: ["--test-concurrency=2"], lanes: 1, run: runLocally };
 /** A machine runs one cluster of guests at a time. */
@@ -109,6 +111,7 @@ function install(tier: Tier, files: readonly string[]): boolean {
 function runnerOf(tier: Tier, file: string): Runner {
   if (/\/replicated\/.*\.slow\.ts$/.test(file)) return guests;
   if (file.endsWith(".slow.ts")) return file.includes("/machines/") ? machines : soak;
+  if (tier === "slow") return scenarios;
   return tier === "unit" ? unit : endToEnd;
 }
 

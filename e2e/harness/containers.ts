@@ -1,5 +1,5 @@
 /** Starts a private containerd for one test, with its own scratch directory, bridge and test images. */
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -16,6 +16,7 @@ import {
 import { unmountBelow } from "#node/volumes/mounts.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { findExecutable } from "#lib/host/paths.ts";
+import { waitFor } from "./harness.ts";
 
 export const quiet: Logger = process.env["TRIVET_TEST_LOG"]
   ? { debug: console.log, info: console.log, warn: console.log, error: console.log }
@@ -52,25 +53,26 @@ export async function startContainers(dir: string, subnet: string): Promise<Scra
   return {
     containerd,
     async close() {
-      await removeAllPods(containerd.socket);
-      await containerd.stop();
-      await unmountBelow(dir);
-      try {
-        execFileSync("ip", ["link", "delete", bridge], { stdio: "ignore" });
-      } catch {
-        // The bridge exists only if a pod was started.
-      }
+      // Every step runs even if an earlier one fails, because a supervised containerd keeps the test's process alive.
+      await using cleanup = new AsyncDisposableStack();
+      // The bridge exists only if a pod was started, so the exit code is ignored.
+      cleanup.defer(() => void spawnSync("ip", ["link", "delete", bridge]));
+      cleanup.defer(() => unmountBelow(dir));
+      cleanup.defer(() => containerd.stop());
+      await removeAllPods(cleanup.adopt(new RuntimeClient(containerd.socket), (each) => each.close()));
     },
   };
 }
 
-async function removeAllPods(socket: string): Promise<void> {
-  const runtime = new RuntimeClient(socket);
-  for (const { id } of await runtime.listSandboxes()) {
-    await runtime.stopSandbox(id);
-    await runtime.removeSandbox(id);
-  }
-  runtime.close();
+/** CRI's callers must repeat these calls, as the kubelet does: they can fail while containerd handles a shim's exit. */
+export async function removeAllPods(runtime: RuntimeClient): Promise<void> {
+  await waitFor("the removal of all pods", async () => {
+    for (const { id } of await runtime.listSandboxes()) {
+      await runtime.stopSandbox(id);
+      await runtime.removeSandbox(id);
+    }
+    return true;
+  });
 }
 
 function networkOf(bridge: string, subnet: string, dataDir: string): object {

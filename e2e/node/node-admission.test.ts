@@ -14,7 +14,7 @@ import { allowedSysctlsAnnotation } from "#node/kubelet/plan/sysctls.ts";
 import { leases, nodes, pods } from "#node/kubelet/types.ts";
 import type { Node, Pod, PodSpec, PodStatus } from "#node/kubelet/types.ts";
 import { ImageCollector } from "#node/kubelet/upkeep/image-collector.ts";
-import { missingContainers, quiet } from "../harness/containers.ts";
+import { missingContainers, quiet, removeAllPods } from "../harness/containers.ts";
 import { waitFor } from "../harness/harness.ts";
 import { startRegistry } from "./pod-files/registry.ts";
 import { createPod } from "./pods/run-scenario.ts";
@@ -111,12 +111,7 @@ describe("a node", { skip: missingContainers }, () => {
     const rejected = await until("a-rival", isTerminal);
     assert.equal(rejected.reason, "NodePorts");
     assert.deepEqual((await get("kept")).status, kept);
-    await node.withoutAgent(async () => {
-      for (const { id } of await node.runtime.listSandboxes()) {
-        await node.runtime.stopSandbox(id);
-        await node.runtime.removeSandbox(id);
-      }
-    });
+    await node.withoutAgent(() => removeAllPods(node.runtime));
     const again = await until("kept", runs("main", 1));
     assert.equal(again.containerStatuses?.[0]?.lastState?.terminated?.reason, "ContainerStatusUnknown");
     assert.equal((await until("only-once", isTerminal)).phase, "Failed");

@@ -7,17 +7,21 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { readReport, reporterFlags, splitArguments } from "./reports.ts";
+import { readReport, reporterFlags, reportUnfinished, splitArguments } from "./reports.ts";
 
 const [reports = "", ...args] = process.argv.slice(2);
 const { flags, files } = splitArguments(args);
+/** Node applies this limit to each test. A file that leaves a handle open after its last test would never end. */
+const timeoutMs = Number(flags.findLast((flag) => flag.startsWith("--test-timeout="))?.split("=")[1] ?? 0);
 
 for (const file of files) {
   const directory = join(reports, encodeURIComponent(file));
   if (!claim(directory)) continue;
   const startedMs = performance.now();
   const argv = ["--test", ...flags, ...reporterFlags(directory, { isLive: false }), file];
-  if (spawnSync(process.execPath, argv, { stdio: "inherit" }).status !== 0) process.exitCode = 1;
+  const { status, error } = spawnSync(process.execPath, argv, { stdio: "inherit", timeout: timeoutMs });
+  if (status !== 0 || error !== undefined) process.exitCode = 1;
+  if (error !== undefined) reportUnfinished(directory, `✖ ${file} did not finish: ${error.message}`);
   const seconds = Math.round((performance.now() - startedMs) / 1000);
   process.stdout.write(`\n${file} (${seconds} s)\n${readReport(directory).tests}`);
 }

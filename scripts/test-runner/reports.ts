@@ -1,4 +1,5 @@
 /** Reads the reports that `node --test` runs write to a directory, and combines them. */
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readIfExists } from "#lib/host/files.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -35,6 +36,10 @@ export function reporterFlags(directory: string, { isLive }: { isLive: boolean }
   ];
 }
 
+export function reportUnfinished(directory: string, message: string): void {
+  writeFileSync(join(directory, "unfinished"), message);
+}
+
 export function readReport(directory: string): Report {
   const text = readIfExists(join(directory, "report")) ?? "";
   const [, tests = text, summary = "", failures = ""] =
@@ -43,7 +48,7 @@ export function readReport(directory: string): Report {
   return {
     tests,
     counts,
-    failures: failures.trim(),
+    failures: `${failures}\n${readIfExists(join(directory, "unfinished")) ?? ""}`.trim(),
     skips: (readIfExists(join(directory, "skipped"))?.match(/.+/g) ?? []).map(
       (line) => JSON.parse(line) as Skip,
     ),
