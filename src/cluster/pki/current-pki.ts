@@ -3,12 +3,13 @@ import type { NodePki } from "./pki.ts";
 /** Holds the keys and certificates that a control-plane node uses. Clients read them for each new connection. */
 export class CurrentPki {
   #pki: NodePki;
-  readonly #initial: NodePki;
+  readonly #initial: NodePki | undefined;
   /** What each subscriber is known to use. A late subscriber may have read the keys before their last change. */
-  readonly #installed = new Map<(pki: NodePki) => unknown, NodePki>();
+  readonly #installed = new Map<(pki: NodePki) => unknown, NodePki | undefined>();
 
   constructor(pki: NodePki) {
-    this.#initial = pki;
+    // During a rotation, the previous process may have stopped in the middle of an installation.
+    this.#initial = pki.trust.position.phase === "done" ? pki : undefined;
     this.#pki = pki;
   }
 
