@@ -31,6 +31,7 @@ export function browsingCases(fixture: DashboardFixture): void {
       "Lower the pod's requests",
       "cannot pull the image",
       'StorageClass "gold" does not exist',
+      "automatic backup leaves the machine",
     ];
     for (const each of messages) await alice.sees(each);
     const { stdout } = await fixture.trivet("status");

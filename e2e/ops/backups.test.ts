@@ -82,7 +82,13 @@ describe("scheduled backups", { skip }, () => {
   });
 
   test("with a directory destination every node writes a copy, and the list includes pre-upgrade backups", async () => {
+    assert.match(await trivet("n2", "backups", "schedule"), /^backups: daily to /);
+    assert.match(
+      await trivet("n2", "backups", "schedule", "off"),
+      /^daily backups: on -> off\nbackups are not/,
+    );
     const output = await trivet("n2", "backups", "schedule", "@yearly", "--to", "/var/lib/copies");
+    assert.match(output, /no automatic backup leaves the machine/);
     assert.match(output, /last backup: \S+ ago, scheduled-/);
     const name = await trivet("n2", "backups", "now", "by-hand");
     for (const { dataDir } of lab.nodes) {
@@ -110,7 +116,7 @@ describe("scheduled backups", { skip }, () => {
       const [first, second] = await listBackups(storage);
       return first?.name === foreign && second !== undefined && second.timeMs > diedMs;
     });
-    await trivet(survivor, "backups", "schedule", "@yearly");
+    assert.doesNotMatch(await trivet(survivor, "backups", "schedule", "@yearly"), /note:/);
     assert.match((await lab.exec(survivor, "backups", "verify", foreign)).stderr, /is not a Trivet backup/);
     await storage.remove(`${foreign}.backup`);
   });

@@ -7,6 +7,7 @@ import type { BackupSummary } from "#cluster/recovery/backup.ts";
 import type { PassphraseFlags } from "#ops/backup/backup-file.ts";
 import { fileInput, saveBackup, verifyBackupInput } from "#ops/backup/backup-file.ts";
 import { readPassphrase } from "#ops/backup/settings.ts";
+import { unencryptedNote } from "#ops/backup/status-lines.ts";
 import type { CommandContext } from "../shared/context.ts";
 
 export async function backupCommand(
@@ -31,6 +32,7 @@ export async function backupCommand(
     return `${formatMebibytes(summary.sizeBytes)}, revision ${summary.header.revision}`;
   });
   if (file !== "-" && summary !== undefined) context.print(describeBackup(summary).join("\n"));
+  if (passphrase === undefined) context.progress.line(unencryptedNote);
   if (["list", "now", "schedule"].includes(file))
     context.progress.line(
       `the file "${file}" contains the cluster's keys; did you mean "trivet backups ${file}"?`,

@@ -110,7 +110,7 @@ export async function resetCommand(
     throw new Error(
       flags.keepVolumes === true
         ? `reset removes this node (${dataDir}), except for its local volumes and backups: confirm with "trivet reset --yes --keep-volumes"`
-        : `reset permanently removes this node with all its containers and data (${dataDir}): confirm with "--yes", or keep its local volumes with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
+        : `reset permanently removes this node with all its containers and data (${dataDir}): confirm with "--yes", or keep its local volumes and backups with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
     );
   if (flags.keepVolumes !== true) await lastCopyGuard(context, flags)(dataDir);
   await removeNodeFromHost(context, flags);
@@ -129,6 +129,10 @@ export async function removeNodeFromHost(
   await context.progress.step("removing the data", async (report) => {
     if (!keepVolumes) await runBestEffort("removing local volumes", report, () => deleteVolumes(dataDir));
     const kept = await removeDataDirectory(dataDir, { keepVolumes });
+    if (kept.includes("backups"))
+      report(
+        `the backups in ${dataDir}/backups contain the cluster's keys: delete them before you dispose of the disk`,
+      );
     if (kept.length > 0) return printable([`kept in ${dataDir}: ${kept.join(", ")}`]);
     return `${dataDir} ${existsSync(dataDir) ? "emptied" : "removed"}`;
   });

@@ -78,7 +78,7 @@ export function reportLines(status: StatusReport): string[] {
   lines.push(...(status.addonNotes ?? []));
   if (status.replicatedVolumes !== undefined) lines.push(replicationLine(status.replicatedVolumes));
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
-  if (status.backups !== undefined) lines.push(...backupLines(status.backups, Date.now()));
+  lines.push(...backupLines(status, Date.now()));
   for (const warning of status.warnings ?? []) lines.push(`warning: ${warning}`);
   if (status.restarts !== undefined) lines.push(restartsLine(status.restarts));
   if (ha.members.length > 0) {

@@ -76,6 +76,8 @@ export const texts = {
     deploymentsReady: "deployments available",
     volumesHealthy: "replicated volumes healthy",
     podsReady: "pods ready",
+    backups: "Backups",
+    lastBackup: (age: string) => `last taken ${age} ago`,
     changes: "Latest changes",
     condition: (node: string, type: string, status: string) =>
       type !== "Ready"

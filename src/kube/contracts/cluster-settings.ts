@@ -59,6 +59,11 @@ export const clusterSettings = {
     initial: "7d",
     safe: "7d",
   }),
+  dailyBackups: setting<boolean>({
+    key: "daily-backups",
+    description: "Keeps three daily backups on each control-plane node, unless backups are scheduled",
+    ...onInNewClusters,
+  }),
   podFailover: setting<number | undefined>({
     key: "podFailoverSeconds",
     description: "How soon the pods of a failed node run elsewhere; about 5 minutes if unset",

@@ -87,7 +87,7 @@ export function managementOptions(
         addons: addonNames(addons),
         etcdApi: etcdEndpoint(identity),
         addonNotes: [node.hostAddress, apiAddress, addons, mesh].flatMap((each) => each?.notes() ?? []),
-        backups: backups?.status(),
+        ...backups?.status(),
         ...(warnings.length > 0 && { warnings }),
       };
     },

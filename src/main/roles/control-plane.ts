@@ -6,7 +6,6 @@
 import { readRestoreMark } from "#cluster/recovery/restore-mark.ts";
 import { startedNode, startKeyRotation } from "../components/key-rotation.ts";
 import { writeKubeconfig } from "#cluster/api-access/kubeconfig.ts";
-import { defaultKeyPath } from "#apiserver/encryption/own/key-files.ts";
 import { startPeerAddressCleanup } from "#cluster/backend/peer-address-cleanup.ts";
 import { scheduleRenewal } from "#cluster/pki/renewal-schedule.ts";
 import type { Renew } from "#cluster/pki/renewal-schedule.ts";
@@ -117,7 +116,7 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   });
   api.server.addRoute(catchUpRoute(lifecycle.add("undo journal", recorder)));
   lifecycle.add("peer address clean-up", startPeerAddressCleanup(dataDir, replica, systemClock));
-  const hasExternalKey = api.encryption.options.files.path !== defaultKeyPath(dataDir);
+  const hasExternalKey = api.encryption.options.files.isExternal;
   const backupOptions = { ...node, node: identity.name, hasExternalKey, volumeProcess, client };
   const backups = identity.settings.datastore
     ? undefined

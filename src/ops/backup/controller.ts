@@ -71,6 +71,10 @@ export class BackupController {
     this.#events = createEventRecorder({ ...options, component: "trivet-backup", host: options.node });
   }
 
+  get isScheduled(): boolean {
+    return this.#policy.schedule !== "off";
+  }
+
   setMembership(membership: Membership): void {
     const previous = this.#membership;
     this.#membership = membership;

@@ -1,5 +1,6 @@
 /** Opens a backup destination (a directory or an S3 bucket), lists its backups, and checks that it is usable. */
 import { randomUUID } from "node:crypto";
+import { statfsSync } from "node:fs";
 import { DirectoryStorage } from "./directory-storage.ts";
 import type { BackupName } from "./names.ts";
 import { parseFileName } from "./names.ts";
@@ -12,6 +13,9 @@ export interface StoredBackup extends BackupName {
   sizeBytes: number;
 }
 
+/** The statfs types of NFS, SMB (two), Ceph, 9P, and FUSE, which sshfs, rclone and virtiofs use. */
+const networkFileSystems = [0x6969, 0xff534d42, 0xfe534d42, 0xc36400, 0x1021997, 0x65735546];
+
 /** `signal` aborts reads and writes in progress. */
 export function openStorage(
   destination: Destination,
@@ -21,6 +25,12 @@ export function openStorage(
   return destination.type === "s3"
     ? new BucketStorage(destination, signal)
     : new DirectoryStorage(destinationLocation(destination, dataDir), dataDir, signal);
+}
+
+/** Returns whether the destination outlasts this machine. A directory must exist. */
+export function isRemote(destination: Destination, dataDir: string): boolean {
+  if (destination.type === "s3") return true;
+  return networkFileSystems.includes(statfsSync(destinationLocation(destination, dataDir)).type);
 }
 
 /** Returns the backups of all clusters, oldest first. */

@@ -29,12 +29,14 @@ export function forkBackupJob(
     const child = startModule(entry, {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
-    signal.addEventListener("abort", () => {
+    const cancel = (): void => {
       reject(signal.reason);
       if (child.connected) child.disconnect();
       child.unref();
       setTimeout(() => child.kill("SIGKILL"), cleanupGraceMs).unref();
-    });
+    };
+    signal.addEventListener("abort", cancel);
+    child.once("close", () => signal.removeEventListener("abort", cancel));
     child.on("message", (message: JobMessage) => {
       if ("progress" in message) report(message.progress);
       else if ("error" in message) reject(new Error(message.error));

@@ -15,6 +15,7 @@ import { destinationLocation, requirePassphrase, timeoutHours } from "./policy.t
 import type { TakeRequest } from "./route.ts";
 import type { BackupSettings } from "./settings.ts";
 import { resolveDestination } from "./settings.ts";
+import { unencryptedNote } from "./status-lines.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import { readPolicy, resolveLocationArg } from "./policy-client.ts";
 
@@ -67,6 +68,7 @@ export async function takeManualBackup(
       await backUpOtherNodes(dataDir, { label, volumes, copyOfMs: result.backup.timeMs }, report);
     return formatMebibytes(result.backup.sizeBytes);
   });
+  if (passphrase === undefined) context.progress.line(unencryptedNote);
   return result;
 }
 

@@ -15,6 +15,10 @@ export const backupNameSchema = v.object({
 export type BackupName = v.InferOutput<typeof backupNameSchema>;
 
 export const scheduledLabel = "scheduled";
+/** Retention must never match a manual backup, and administrators already label those "daily". */
+export const dailyLabel = `${scheduledLabel}.daily`;
+/** A daily backup whose Secrets only a node's encryption key can decrypt. */
+export const sealedDailyLabel = `${dailyLabel}.sealed`;
 const extension = ".backup";
 const labelPattern = /^[a-z0-9][a-z0-9.-]{0,62}$/;
 
@@ -82,7 +86,7 @@ export function floorToSecond(timeMs: number): number {
 export function checkLabel(label: string): void {
   if (!labelPattern.test(label))
     throw new RangeError(`invalid label "${label}": use up to 63 lower-case letters, digits, "-" and "."`);
-  if (label === scheduledLabel || label === "latest")
+  if ([scheduledLabel, dailyLabel, sealedDailyLabel, "latest"].includes(label))
     throw new RangeError(`the label "${label}" is reserved: choose another`);
 }
 

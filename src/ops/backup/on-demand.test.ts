@@ -10,6 +10,7 @@ import { defaultPolicy } from "./policy.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
 import { volumeProcess } from "#storage/backup/on-demand.ts";
+import { resolvePolicy } from "./settings.ts";
 import { startBackups } from "./on-demand.ts";
 
 const trust = trustOf(settledState(await createAuthorities()));
@@ -31,7 +32,7 @@ test("the route requires an administrator, and rejects invalid policies and requ
     assert.equal((await send("PUT", path, { ...defaultPolicy, ...invalid })).status, 400);
   for (const invalid of [null, {}, { label: "../x" }])
     assert.equal((await send("POST", path, invalid)).status, 400);
-  assert.equal(backups.status(), undefined);
+  assert.equal(backups.status().backups, undefined);
 });
 
 test("backups start although the first request has failed to start them", async (t) => {
@@ -43,11 +44,30 @@ test("backups start although the first request has failed to start them", async 
   assert.equal((await send("GET", path)).status, 200);
 });
 
+test("daily backups follow the cluster's setting, and only a schedule replaces them", async (t) => {
+  const { api, backups } = await startNode(t);
+  const send = jsonClient(api);
+  const isEnabled = () => backups.status().dailyBackups?.enabled;
+  assert.equal(isEnabled(), false);
+  const settings = { metadata: { name: "trivet-settings" }, data: { "daily-backups": "on" } };
+  await send("POST", "/api/v1/namespaces/kube-system/configmaps", settings);
+  await send("PUT", path, { ...defaultPolicy, passphrase: "a long passphrase" });
+  assert.equal(isEnabled(), true);
+  const bucket = { to: "s3://b", s3Endpoint: "127.0.0.1", schedule: "1d" };
+  await send(
+    "PUT",
+    path,
+    resolvePolicy(bucket, defaultPolicy, { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "key" }),
+  );
+  assert.equal(isEnabled(), false);
+});
+
+/** The node is not the leader, so it uploads nothing. */
 async function startNode(t: TestContext, reachReplica = () => Promise.resolve()) {
   const api = testServer();
   await api.ready();
   const admin = { name: "admin", groups: ["system:masters"] };
-  const status: Partial<ReplicaStatus> = { clusterId: "1111111111111111", members: [] };
+  const status: Partial<ReplicaStatus> = { clusterId: "1111111111111111", memberId: "1", members: [] };
   const backups = startBackups(api, {
     node: "n1",
     dataDir: "/nowhere",

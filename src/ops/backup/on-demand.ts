@@ -1,16 +1,21 @@
 /**
- * Starts scheduled backups on a control-plane node. The code is loaded lazily, when the cluster has a policy or the
- * first request arrives.
+ * Starts the backups of a control-plane node. The code for schedules is loaded lazily, when the cluster has a policy or
+ * the first request arrives.
  */
 import type { ApiServer } from "#apiserver/server/server.ts";
 import { routeName, stateSecret } from "./addresses.ts";
-import type { BackupStatus } from "./state.ts";
+import { DailyBackups } from "./daily.ts";
+import { systemClock } from "#lib/async/system-clock.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import type { NodeStatus } from "#ops/status/node-status.ts";
+import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
 import { json, requireAdministrator } from "#cluster/state/management-route.ts";
 import type { BackupService, BackupServiceOptions } from "./service.ts";
 
 export interface NodeBackups {
-  status(): BackupStatus | undefined;
+  status(): Pick<NodeStatus, "backups" | "dailyBackups">;
   metrics(): string;
   /** The last step of a key rotation: seals the policy again, and starts a backup without waiting for it. */
   useNewKeys(): Promise<void>;
@@ -46,13 +51,31 @@ export function startBackups(
     prefix: `/trivet/v1/${routeName}`,
     handler: requireAdministrator(async (request) => json(200, await (await load()).handleRequest(request))),
   });
+  const daily = new DailyBackups({
+    ...options,
+    clock: systemClock,
+    isEnabled: () =>
+      valueIn(cachedSettings(api.registry), clusterSettings.dailyBackups) && !loaded?.controller.isScheduled,
+    clusterId: async () => (await options.replica.status()).clusterId,
+    trust: () => options.currentPki.pki.trust,
+    async run(job, signal) {
+      const passphrase = (await (await controller())?.readPolicy())?.passphrase;
+      const { forkBackupJob } = await import("./fork-job.ts");
+      return forkBackupJob({ ...job, passphrase }, { ...options, signal, report: () => undefined });
+    },
+  });
   return {
-    status: () => loaded?.controller.status(),
+    status() {
+      const backups = loaded?.controller.status();
+      return { ...(backups && { backups }), dailyBackups: daily.status() };
+    },
     metrics: () => loaded?.controller.metrics() ?? "",
     async useNewKeys() {
       await (await controller())?.reseal();
+      void daily.check({ force: true });
     },
     async close() {
+      daily.close();
       unsubscribe();
       removeRoute();
       await Promise.allSettled([loading]);

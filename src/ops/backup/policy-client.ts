@@ -3,6 +3,8 @@ import { resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import * as v from "valibot";
 import { waitUntil } from "#lib/async/wait.ts";
+import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { routeName } from "./addresses.ts";
 import { probeDestination } from "./destination.ts";
 import type { PolicyResponse } from "./route.ts";
@@ -10,7 +12,7 @@ import type { BackupSettings } from "./settings.ts";
 import { policyChanges, resolvePolicy } from "./settings.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { callManagement, isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
-import { requireControlPlane } from "#ops/admin-client/node-access.ts";
+import { requireControlPlane, withAdminClient } from "#ops/admin-client/node-access.ts";
 import { backupStatusSchema } from "#ops/status/node-status.ts";
 import { activePolicySchema } from "./state.ts";
 
@@ -27,9 +29,15 @@ export async function planBackups(dataDir: string, settings: BackupSettings): Pr
   const current = (await readPolicy(dataDir)).policy;
   const desired = resolvePolicy(settings, current);
   const changes = policyChanges(current, desired, dataDir);
+  const { dailyBackups } = clusterSettings;
+  const endsDaily =
+    settings.schedule?.trim() === "off" &&
+    !settings.keepsDaily &&
+    (await withAdminClient(dataDir, (client) => readSetting(client, dailyBackups)));
   return {
-    changes,
+    changes: endsDaily ? [...changes, "daily backups: on -> off"] : changes,
     async apply() {
+      if (endsDaily) await withAdminClient(dataDir, (client) => writeSetting(client, dailyBackups, false));
       if (changes.length === 0) return;
       if (desired.schedule !== "off" || !isDeepStrictEqual(desired.destination, current.destination))
         await probeDestination(desired.destination, dataDir);

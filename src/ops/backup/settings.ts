@@ -11,6 +11,8 @@ import { parseSchedule, withSundayAsZero } from "./schedule.ts";
 
 export interface BackupSettings extends BucketSettings {
   schedule?: string | undefined;
+  /** Unless this is set, the schedule "off" also turns off the default daily backups. */
+  keepsDaily?: boolean;
   /** An absolute directory, or s3://BUCKET/PREFIX. */
   to?: string | undefined;
   keep?: string | number | undefined;

@@ -24,7 +24,9 @@ export const outcomeSchema = v.object({
   /** The latest scheduled time for which a backup has been taken. */
   slotMs: v.optional(v.number()),
   /** The node's latest successful backup, from this attempt or an earlier one. */
-  last: v.optional(v.object({ ...backupNameSchema.entries, sizeBytes: v.number() })),
+  last: v.optional(
+    v.object({ ...backupNameSchema.entries, sizeBytes: v.number(), isRemote: v.exactOptional(v.boolean()) }),
+  ),
   /** The error message, if the backup or the removal of old backups failed. */
   trouble: v.optional(v.string()),
   /** Set while the node takes its next backup, if that includes volume data. */
@@ -42,6 +44,7 @@ export interface BackupStatus {
   next?: string;
   /** `nodes` lists the nodes that have a copy in their directory. */
   last?: { name: string; time: string; sizeBytes: number; nodes?: string[] };
+  remote?: boolean;
   problems: string[];
 }
 
@@ -72,7 +75,8 @@ export function backupStatus(
     .sort((a, b) => a.timeMs - b.timeMs)
     .at(-1);
   if (last !== undefined) {
-    const { name, timeMs, sizeBytes } = last;
+    const { name, timeMs, sizeBytes, isRemote } = last;
+    if (isRemote !== undefined) status.remote = isRemote;
     const nodes = outcomes.filter((each) => each.last?.name === name).map(({ node }) => node);
     status.last = { name, time: timeText(timeMs), sizeBytes, ...(isShared ? {} : { nodes: nodes.sort() }) };
   }

@@ -7,7 +7,7 @@ import { needs } from "#lib/testing/needs.test-support.ts";
 import { listBackups, openStorage } from "./destination.ts";
 import { backupFileName, nameBackup } from "./names.ts";
 import type { Content } from "./storage.ts";
-import { storeBackup } from "./take.ts";
+import { requireHeadroom, storeBackup } from "./take.ts";
 
 const spec = { label: "scheduled", cluster: "11111111", timeMs: 5000, keep: { last: 1 } };
 const complete: Content<{ sizeBytes: number }> = (write) =>
@@ -61,6 +61,13 @@ test("a backup succeeds even if old backups cannot be removed", async () => {
   const storage = Object.assign(storageAt(), { remove: () => Promise.reject(new Error("locked")) });
   await storeBackup(storage, spec, complete);
   assert.equal((await storeBackup(storage, spec, complete)).warning, "failed to remove old backups: locked");
+});
+
+test("the headroom is 15% of a small disk, and 3 GiB of a large one", () => {
+  const check = (bavail: number, blocks: number) => () => requireHeadroom({ bavail, blocks, bsize: 2 ** 20 });
+  assert.throws(check(1100, 8000), /less than 1200 MiB/);
+  assert.doesNotThrow(check(1300, 8000));
+  assert.doesNotThrow(check(3100, 1_000_000));
 });
 
 test("follows a symlink to the directory unless other users can change it", async () => {

@@ -1,11 +1,12 @@
 /** Takes one backup, stores it at a destination, and then applies the retention rule. */
+import { statfsSync } from "node:fs";
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import type { BackupRequest } from "#cluster/recovery/backup.ts";
 import { copyBackup } from "#cluster/recovery/backup.ts";
 import { writeEncrypted } from "#apiserver/encryption/passphrase.ts";
 import type { StoredBackup } from "./destination.ts";
-import { listBackups, openStorage } from "./destination.ts";
+import { isRemote, listBackups, openStorage } from "./destination.ts";
 import { backupFileName, nameBackup } from "./names.ts";
 import { fetchClusterTag, withBackup } from "./node-backup.ts";
 import type { Destination } from "./policy.ts";
@@ -26,6 +27,8 @@ export interface BackupSpec {
   unlessBetweenMs?: [number, number];
   /** If absent, no backups are removed. */
   keep?: Retention;
+  /** All of the cluster's backups with this label are removed afterwards. */
+  replacesLabel?: string;
   /** As in the policy. If it is set, the job runs in the process of `storage/backup`. */
   volumes?: boolean | undefined;
 }
@@ -35,10 +38,12 @@ export interface BackupJob extends BackupSpec, BackupRequest {
   dataDir: string;
   destination: Destination;
   passphrase?: string | undefined;
+  /** Only for a directory. See `requireHeadroom`. */
+  avoidsDiskPressure?: boolean;
 }
 
 export interface BackupResult {
-  backup: StoredBackup;
+  backup: StoredBackup & { isRemote?: boolean };
   /** Set if the backup succeeded but a volume failed, or old backups could not be removed. */
   warning?: string;
   /** Lines that say which volumes the backup has and lacks. */
@@ -62,12 +67,29 @@ export async function takeLocalBackup(
   };
 }
 
-export function takeBackup(job: BackupJob, signal?: AbortSignal): Promise<BackupResult> {
-  return storeBackup(openStorage(job.destination, job.dataDir, signal), job, (write) =>
-    writeEncrypted(job.passphrase, write, (each) =>
-      withBackup(job.dataDir, job, (source) => copyBackup(source, each), signal),
-    ),
-  );
+export async function takeBackup(job: BackupJob, signal?: AbortSignal): Promise<BackupResult> {
+  const { destination, dataDir } = job;
+  const result = await storeBackup(openStorage(destination, dataDir, signal), job, (write) => {
+    const checkedWrite: typeof write = (bytes) => {
+      if (job.avoidsDiskPressure) requireHeadroom(statfsSync(destinationLocation(destination, dataDir)));
+      return write(bytes);
+    };
+    return writeEncrypted(job.passphrase, checkedWrite, (each) =>
+      withBackup(dataDir, job, (source) => copyBackup(source, each), signal),
+    );
+  });
+  return { ...result, backup: { ...result.backup, isRemote: isRemote(destination, dataDir) } };
+}
+
+/** Throws well before the kubelet would evict pods, which it does below the smaller of 10% and 2 GiB by default. */
+export function requireHeadroom({
+  bavail,
+  blocks,
+  bsize,
+}: Record<"bavail" | "blocks" | "bsize", number>): void {
+  const reserveBytes = Math.min(0.15 * blocks * bsize, 3 * 2 ** 30);
+  if (bavail * bsize < reserveBytes)
+    throw new Error(`less than ${Math.round(reserveBytes / 2 ** 20)} MiB of disk space would remain`);
 }
 
 /** `content` must reject unless it wrote a complete backup, because its success causes older backups to be removed. */
@@ -77,9 +99,8 @@ export async function storeBackup(
   content: Content<{ sizeBytes: number }>,
 ): Promise<BackupResult> {
   const { label, cluster, keep, unlessBetweenMs: [fromMs, toMs] = [Infinity, 0] } = spec;
-  const earlier = (await listBackups(storage)).filter(
-    (each) => each.label === label && each.cluster === cluster,
-  );
+  const own = (await listBackups(storage)).filter((each) => each.cluster === cluster);
+  const earlier = own.filter((each) => each.label === label);
   const existing = earlier.findLast(({ timeMs }) => timeMs >= fromMs && timeMs <= toMs);
   if (existing !== undefined) return { backup: existing };
   let name = nameBackup(label, spec.timeMs, cluster);
@@ -88,9 +109,9 @@ export async function storeBackup(
   const { sizeBytes } = await storage.write(backupFileName(name), content);
   const backup = { ...name, sizeBytes };
   try {
-    if (keep !== undefined)
-      for (const each of findExpiredBackups(earlier, backup, keep))
-        await storage.remove(backupFileName(each));
+    const expired = keep === undefined ? [] : findExpiredBackups(earlier, backup, keep);
+    const replaced = own.filter((each) => each.label === spec.replacesLabel);
+    for (const each of [...expired, ...replaced]) await storage.remove(backupFileName(each));
     return { backup };
   } catch (error) {
     return { backup, warning: `failed to remove old backups: ${errorMessage(error)}` };

@@ -2,6 +2,7 @@
  * Derives problems of the Raft datastore and of backups from a node's /trivet/v1/status response. `trivet status`
  * prints the same data in its own format.
  */
+import type { BackupState } from "./backups.ts";
 import { problemOf, warning } from "./problem.ts";
 import type { Problem } from "./problem.ts";
 
@@ -22,7 +23,7 @@ export interface Member {
 }
 
 /** The part of the status response that this file and the dashboard read. */
-export interface ClusterStatus {
+export interface ClusterStatus extends BackupState {
   node: string;
   version: string;
   highAvailability: {
@@ -36,7 +37,6 @@ export interface ClusterStatus {
     decisions: readonly { time: string; text: string }[];
   };
   addons?: { enabled: readonly string[] };
-  backups?: { problems: readonly string[] };
   /** Each warning has the form "cause; next step". */
   warnings?: readonly string[];
 }

@@ -13,7 +13,7 @@ import { isTracked } from "#ops/undo/plan/tracked.ts";
 import type { HistorySource } from "#ops/undo/plan-inputs.ts";
 import type { BackupInput, PassphraseFlags } from "#ops/backup/backup-file.ts";
 import { fileInput, namedError } from "#ops/backup/backup-file.ts";
-import { readNodeJournal } from "./decryption-keys.ts";
+import { loadDataKeys, readNodeJournal } from "./decryption-keys.ts";
 import { callManagement, isUnknownRoute } from "#ops/admin-client/management-client.ts";
 import { withNamedBackup } from "#ops/backup/catalog.ts";
 
@@ -57,7 +57,8 @@ export async function loadBackupHistory(
 async function readBackupHistory(input: BackupInput, dataDir: string): Promise<HistorySource> {
   try {
     const { header, secrets, values } = await readBackupValues(input.read(), "/registry/");
-    const keys = checkSecrets(secrets).encryptionKeys ?? {};
+    const { encryptionKeys = {}, needsNodeKey } = checkSecrets(secrets);
+    const keys = needsNodeKey ? await loadDataKeys(dataDir) : encryptionKeys;
     const decrypted = await withDecrypt(dataDir, { keys, clock }, (decrypt) =>
       Promise.all(values.entries().map(async ([key, value]) => decrypt(key, value))),
     );

@@ -54,6 +54,8 @@ export const backupStatusSchema = v.object({
   last: v.exactOptional(
     v.object({ name: v.string(), time: v.string(), sizeBytes: v.number(), nodes: v.exactOptional(strings) }),
   ),
+  /** Whether the last backup is in a bucket or on a network file system. Releases up to 0.3.0 do not report it. */
+  remote: v.exactOptional(v.boolean()),
   problems: strings,
 });
 
@@ -93,6 +95,15 @@ export const nodeStatusSchema = v.object({
   etcdApi: v.exactOptional(v.string()),
   /** Present once a backup schedule has been set. */
   backups: v.exactOptional(backupStatusSchema),
+  /** This node's default backups, which a schedule replaces. Absent with an external etcd. */
+  dailyBackups: v.exactOptional(
+    v.object({
+      enabled: v.boolean(),
+      destination: v.string(),
+      last: v.exactOptional(v.object({ name: v.string(), time: v.string() })),
+      error: v.exactOptional(v.string()),
+    }),
+  ),
   /** Conditions that need an administrator's attention. */
   warnings: v.exactOptional(strings),
 });

@@ -42,6 +42,14 @@ export class KeyFiles {
     return this.#keys.length > 0;
   }
 
+  /** Whether the user keeps the key outside the data directory. */
+  get isExternal(): boolean {
+    return (
+      this.path !== this.#defaultPath ||
+      lstatSync(this.path, { throwIfNoEntry: false })?.isSymbolicLink() === true
+    );
+  }
+
   get mayDiscardKeys(): boolean {
     return existsSync(this.#discardMarkerPath);
   }
@@ -118,11 +126,8 @@ export class KeyFiles {
     }
   }
 
-  /** Returns undefined if the user keeps the key outside the data directory. */
   #readManagedFile(): string | undefined {
-    if (this.path !== this.#defaultPath || lstatSync(this.path, { throwIfNoEntry: false })?.isSymbolicLink())
-      return undefined;
-    return readIfExists(this.path) ?? "";
+    return this.isExternal ? undefined : (readIfExists(this.path) ?? "");
   }
 }
 

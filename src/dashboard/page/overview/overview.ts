@@ -9,6 +9,7 @@ import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { isReady } from "#kube/kinds/readiness.ts";
 import { formatAge } from "#kube/kinds/time.ts";
+import { backupNotes, lastBackupTime } from "#ops/diagnostics/backups.ts";
 import type { ClusterStatus } from "#ops/diagnostics/datastore.ts";
 import { statusProblems } from "#ops/diagnostics/datastore.ts";
 import { objectProblems } from "#ops/diagnostics/objects.ts";
@@ -30,9 +31,9 @@ import { card, emptyState, errorAlert, Heading } from "../widgets.ts";
 import { Members } from "./members.ts";
 import { Nodes, useNodeUsage } from "./nodes.ts";
 import { usePodSummary } from "./pods.ts";
-import { ProblemList, Risks } from "./problem-list.ts";
+import { highlightCommands, ProblemList, Risks } from "./problem-list.ts";
 
-const { a, div, li, ol, span, strong, time } = tags;
+const { a, div, li, ol, span, strong, time, ul } = tags;
 const volumesKindId = `${replicatedVolumeResource.plural}.${replicatedVolumeResource.group}`;
 const maxChanges = 6;
 /** The first render waits this long for all responses. Rendering them together is faster and avoids layout shifts. */
@@ -111,7 +112,13 @@ export function Overview({ onShown }: { onShown: () => void }): View {
       : div(".problems.idle", texts.problems.checking),
     div(
       ".glance",
-      status && div(".stack", h(Members, { status }), (nodes.items?.length ?? 0) > 1 && h(Risks, {})),
+      status &&
+        div(
+          ".stack",
+          h(Members, { status }),
+          (nodes.items?.length ?? 0) > 1 && h(Risks, {}),
+          status.dailyBackups && backups(status, nowMs),
+        ),
       nodes.items &&
         div(
           ".stack",
@@ -152,6 +159,18 @@ function readyCountLink(id: string, text: string, ready: number, all: number): V
 
 function isAvailable({ spec, status }: Deployment): boolean {
   return (status?.availableReplicas ?? 0) >= (spec?.replicas ?? 0);
+}
+
+function backups(status: ClusterStatus, nowMs: number): View {
+  const last = lastBackupTime(status);
+  const notes = backupNotes(status, nowMs).map((note) =>
+    li({}, highlightCommands(`${note.charAt(0).toUpperCase()}${note.slice(1)}.`)),
+  );
+  return card(
+    texts.overview.backups,
+    last && span(".hint", texts.overview.lastBackup(formatAge(last, Math.max(nowMs, Date.parse(last))))),
+    notes.length > 0 && ul(".risks", notes),
+  );
 }
 
 function latestChanges(status: ClusterStatus | undefined, nodes: readonly Node[], nowMs: number): View {

@@ -101,7 +101,7 @@ export function Risks(): View {
   );
 }
 
-function highlightCommands(text: string): (View | string)[] {
+export function highlightCommands(text: string): (View | string)[] {
   return text
     .split(/"((?:trivet|kubectl) [^"]+)"/)
     .map((part, index) => (index % 2 === 1 ? code({}, part) : part));

@@ -53,7 +53,9 @@ const passphrase = groupOf("backup-passphrase-file", (file, { dataDir }) => {
 const volumeData = groupOf("backup-volumes", (volumes, { dataDir }) => policyChange(dataDir, { volumes }));
 
 const schedule: SettingsGroup = {
-  ...groupOf("backup-schedule", (schedule = "off", { dataDir }) => policyChange(dataDir, { schedule })),
+  ...groupOf("backup-schedule", (schedule, { dataDir }) =>
+    policyChange(dataDir, { schedule: schedule ?? "off", keepsDaily: schedule === undefined }),
+  ),
   check: ({ "backup-schedule": schedule = "off" }) => parseSchedule(schedule),
 };
 

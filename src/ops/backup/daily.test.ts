@@ -1,0 +1,112 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
+import { settledState, trustOf } from "#cluster/pki/trust.ts";
+import { DailyBackups } from "./daily.ts";
+import { listBackups, openStorage } from "./destination.ts";
+import { localDestination } from "./policy.ts";
+import { formatBackupStatus } from "./status-lines.ts";
+import type { BackupJob } from "./take.ts";
+import { storeBackup } from "./take.ts";
+
+const keys = await createAuthorities();
+const ignore = (): void => undefined;
+const timeOf = (dayAndHour: string): number => Date.parse(`2030-01-${dayAndHour}:00:00Z`);
+
+test("a laptop gets one backup on each day of use, and keeps three however long it was off", async (t) => {
+  const { start, checkAt, stored, node } = setUp(t);
+  for (const time of ["01T16", "02T09", "02T16", "03T08", "20T12"]) await checkAt(start(), time);
+  assert.equal(node.jobs.length, 4);
+  assert.deepEqual(await stored(), ["02T09", "03T08", "20T12"]);
+});
+
+test("a backup that a wrong clock dated in the future does not suppress later ones", async (t) => {
+  const { start, checkAt, stored } = setUp(t);
+  await checkAt(start(), "30T00", "01T09", "01T10");
+  assert.deepEqual(await stored(), ["01T09", "30T00"]);
+});
+
+test("a key rotation is followed by one more backup", async (t) => {
+  const { start, checkAt, stored, node } = setUp(t);
+  await checkAt(start(), "01T09");
+  node.keys = await createSuccessor(keys, timeOf("01T11"));
+  await checkAt(start(), "01T10", "01T12", "01T13");
+  assert.deepEqual(await stored(), ["01T09", "01T12"]);
+});
+
+test("moving the node key off the disk replaces the backups that contain the data keys", async (t) => {
+  const { start, checkAt, stored, node } = setUp(t);
+  await checkAt(start(), "01T09", "02T09");
+  await checkAt(start({ hasExternalKey: true }), "02T10");
+  assert.deepEqual(await stored(), ["02T10"]);
+  assert.equal(node.jobs.at(-1)?.omitsDataKeys, true);
+});
+
+test("failures keep the earlier backups, are retried less and less often, and appear in the status", async (t) => {
+  const { start, checkAt, stored, statusOf, node } = setUp(t);
+  const daily = start();
+  assert.match(statusOf(daily), /no recent backup; the node takes one within ten minutes/);
+  await checkAt(daily, "01T09");
+  node.isFull = true;
+  await checkAt(daily, "02T09", "04T09");
+  assert.deepEqual(await stored(), ["01T09"]);
+  assert.match(statusOf(daily), /^note: the daily backup failed: full\nnote: there is no recent backup$/m);
+  node.isFull = false;
+  await checkAt(daily, "04T10");
+  assert.deepEqual(node.delaysMinutes, [10, 10, 20, 40, 10]);
+  assert.match(statusOf(daily), /^last backup: 0s ago, .*\nnote: no automatic backup leaves the machine/m);
+});
+
+test("nothing is taken while daily backups are off, not even for a rotation", async (t) => {
+  const { start, statusOf, node } = setUp(t);
+  const daily = start({ isEnabled: () => false });
+  await daily.check({ force: true });
+  assert.deepEqual(node.jobs, []);
+  assert.match(statusOf(daily), /^note: no recent backup is known, and none is scheduled/);
+});
+
+function setUp(t: TestContext) {
+  const dataDir = mkdtempSync(join(tmpdir(), "trivet-daily-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const storage = openStorage(localDestination, dataDir);
+  const node = { keys, nowMs: 0, isFull: false, jobs: [] as BackupJob[], delaysMinutes: [] as number[] };
+  const start = (overrides = {}): DailyBackups =>
+    new DailyBackups({
+      dataDir,
+      hasExternalKey: false,
+      clock: {
+        nowMs: () => node.nowMs,
+        monotonicMs: () => 0,
+        setTimer(delayMs) {
+          node.delaysMinutes.push(delayMs / 60_000);
+          return { cancel: ignore };
+        },
+      },
+      logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+      isEnabled: () => true,
+      clusterId: async () => "1111111111111111",
+      trust: () => trustOf(settledState(node.keys)),
+      run: (job) =>
+        storeBackup(storage, job, async () => {
+          node.jobs.push(job);
+          if (node.isFull) throw new Error("full");
+          return { sizeBytes: 0 };
+        }),
+      ...overrides,
+    });
+  const checkAt = async (daily: DailyBackups, ...times: string[]): Promise<void> => {
+    for (const time of times) {
+      node.nowMs = timeOf(time);
+      await daily.check();
+    }
+  };
+  const stored = async () =>
+    (await listBackups(storage)).map(({ timeMs }) => new Date(timeMs).toISOString().slice(8, 13));
+  const statusOf = (daily: DailyBackups) =>
+    formatBackupStatus({ dailyBackups: daily.status() }, node.nowMs).join("\n");
+  return { start, checkAt, stored, statusOf, node };
+}
