@@ -16,6 +16,7 @@ import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { createFrontProxy } from "#cluster/pki/front-proxy.ts";
 import { allKinds } from "#kube/kinds/all.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
@@ -53,6 +54,7 @@ export async function startApiOnly(options: {
     publicKeyEncoding: { type: "spki", format: "pem" },
     privateKeyEncoding: { type: "pkcs8", format: "pem" },
   });
+  const trust = trustOf(settledState({ cluster: authority, peer: authority, serviceAccountKey: tokenKey }));
   const backend = new MemoryBackend();
   const api = createApiServer({
     backend,
@@ -62,7 +64,10 @@ export async function startApiOnly(options: {
     logger: standardErrorLogger,
     serviceCidr: options.serviceCidr,
     auditor: options.auditor,
-    frontProxy: createFrontProxy(authority, () => systemClock.nowMs()),
+    frontProxy: createFrontProxy(
+      () => trust,
+      () => systemClock.nowMs(),
+    ),
     ...(options.agentDialer === undefined ? {} : { agentDialer: options.agentDialer }),
     serviceAccounts: {
       issuer: "https://kubernetes.default.svc.cluster.local",

@@ -59,7 +59,7 @@ export async function startControlPlane(options: {
     clusterCidr: "10.32.0.0/12",
     serviceCidr: options.serviceCidr,
     checkPolicyTypes: (policy) => policyTypeWarnings(api.registry, policy),
-    rootCa: authority.certificate,
+    trust: { rootCa: () => authority.certificate },
     certificates: { read: readRequest, sign: (request) => signAsRequested(authority, request) },
   });
   return {

@@ -47,7 +47,7 @@ export async function startClusters(
     random,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     nodeName: "new",
-    rootCa: "a certificate",
+    trust: { rootCa: () => "a certificate" },
   });
   cleanup.defer(() => manager.close());
   const [source, target] = [new Kubectl(upstream.kubeconfigPath), new Kubectl(kubeconfig)];

@@ -46,7 +46,7 @@ export async function startCluster(t: TestContext) {
     nodeName: "n1",
     clusterCidr: "10.32.0.0/12",
     serviceCidr: "10.96.0.0/16",
-    rootCa: "a certificate",
+    trust: { rootCa: () => "a certificate" },
   });
   t.after(async () => {
     for (const each of [manager, recorder, api]) await each.close();

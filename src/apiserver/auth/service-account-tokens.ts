@@ -5,6 +5,7 @@
 import { createPrivateKey, createPublicKey } from "node:crypto";
 import type { KeyObject } from "node:crypto";
 import type * as Jose from "jose";
+import { Credential } from "#lib/base/credential.ts";
 import type { HttpUser } from "#lib/base/http.ts";
 import type { Clock, Random } from "#lib/base/ports.ts";
 import { cachedObject } from "#apiserver/registry/stored.ts";
@@ -12,16 +13,20 @@ import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { newUid } from "#lib/base/uid.ts";
 import type { TokenResult } from "./authenticate.ts";
 import { goList } from "./authorizer.ts";
+import { claimedKeyId, keyIdOf } from "./token-keys.ts";
 
-export interface ServiceAccountKeys {
+export interface TokenKeys {
+  /** The signing key as PKCS #8 PEM: RSA or EC P-256. */
+  privateKey: string;
+  /** Further keys whose tokens are accepted, as public or private PEM. */
+  acceptedKeys?: readonly string[];
+}
+
+export interface ServiceAccountKeys extends TokenKeys {
   /** The `iss` claim and the base of the discovery document. */
   issuer: string;
   /** Audiences that this server accepts; the issuer by default. */
   audiences?: readonly string[];
-  /** The signing key as PKCS #8 PEM: RSA or EC P-256. */
-  privateKey: string;
-  /** Additional verification keys as PEM, for key rotation. */
-  publicKeys?: readonly string[];
   /** If false, a pod's automounted token expires after an hour instead of a year. */
   extendsExpiration?: boolean | undefined;
 }
@@ -58,6 +63,8 @@ interface KubernetesClaim {
 }
 
 interface VerifiedToken {
+  /** Shared by all tokens of one key. */
+  credential: Credential;
   claim: KubernetesClaim;
   audiences: readonly string[];
   id: string;
@@ -77,9 +84,9 @@ export class ServiceAccountTokens {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #secretTokens: SecretTokens;
-  readonly #privateKey: KeyObject;
-  readonly #publicKeys: KeyObject[];
-  readonly #algorithm: "RS256" | "ES256";
+  #signer!: { id: string; key: KeyObject };
+  /** By key ID. */
+  readonly #publicKeys = new Map<string, { key: KeyObject; credential: Credential }>();
   /** Caches the claims of tokens whose signature has been verified. */
   readonly #verified = new Map<string, VerifiedToken>();
 
@@ -95,12 +102,22 @@ export class ServiceAccountTokens {
     this.#clock = options.clock;
     this.#random = options.random;
     this.#secretTokens = options.secretTokens;
-    this.#privateKey = createPrivateKey(options.keys.privateKey);
-    this.#publicKeys = [
-      createPublicKey(this.#privateKey),
-      ...(options.keys.publicKeys ?? []).map((pem) => createPublicKey(pem)),
-    ];
-    this.#algorithm = this.#privateKey.asymmetricKeyType === "rsa" ? "RS256" : "ES256";
+    this.setKeys(options.keys);
+  }
+
+  /** Aborts the open requests that a token of any other key has authenticated. */
+  setKeys({ privateKey, acceptedKeys = [] }: TokenKeys): void {
+    this.#signer = { id: keyIdOf(privateKey), key: createPrivateKey(privateKey) };
+    const accepted = new Map(
+      [privateKey, ...acceptedKeys].map((pem) => [keyIdOf(pem), createPublicKey(pem)]),
+    );
+    for (const [id, key] of accepted) this.#publicKeys.getOrInsert(id, { key, credential: new Credential() });
+    for (const [id, { credential }] of this.#publicKeys) {
+      if (accepted.has(id)) continue;
+      this.#publicKeys.delete(id);
+      this.#verified.clear();
+      credential.revoke();
+    }
   }
 
   get defaultAudiences(): readonly string[] {
@@ -122,7 +139,7 @@ export class ServiceAccountTokens {
         : { [claims.bound.kind.toLowerCase()]: { name: claims.bound.name, uid: claims.bound.uid } }),
       serviceaccount: claims.serviceAccount,
     };
-    const key = this.#publicKeys[0];
+    const signer = this.#signer;
     const expiresSeconds = nowSeconds + claims.expirationSeconds;
     const isExtended =
       this.#keys.extendsExpiration !== false &&
@@ -133,7 +150,7 @@ export class ServiceAccountTokens {
     const { SignJWT } = await jose();
     const id = newUid(this.#random);
     const token = await new SignJWT({ "kubernetes.io": kubernetes })
-      .setProtectedHeader({ alg: this.#algorithm, kid: key === undefined ? "" : await keyId(key) })
+      .setProtectedHeader({ alg: algorithmOf(signer.key), kid: signer.id })
       .setIssuer(this.#keys.issuer)
       .setSubject(`system:serviceaccount:${claims.namespace}:${claims.serviceAccount.name}`)
       .setAudience([...claims.audiences])
@@ -141,7 +158,7 @@ export class ServiceAccountTokens {
       .setNotBefore(nowSeconds)
       .setExpirationTime(isExtended ? nowSeconds + extendedSeconds : expiresSeconds)
       .setJti(id)
-      .sign(this.#privateKey);
+      .sign(signer.key);
     return { token, id, expiresMs: expiresSeconds * 1000 };
   }
 
@@ -151,7 +168,8 @@ export class ServiceAccountTokens {
     audiences: readonly string[] = this.defaultAudiences,
   ): Promise<TokenResult | undefined> {
     const verified = this.#verified.get(token) ?? (await this.#verify(token));
-    if (verified === undefined) return undefined;
+    // The key may have been retired during the verification.
+    if (verified === undefined || verified.credential.isRevoked) return undefined;
     const nowMs = this.#clock.nowMs();
     if (verified.expiresMs <= nowMs) return { error: "service account token has expired" };
     if (verified.notBeforeMs > nowMs + 10_000) return { error: "service account token is not valid yet" };
@@ -165,20 +183,15 @@ export class ServiceAccountTokens {
     const { namespace, secret } = verified.claim;
     if (secret !== undefined && !this.#secretTokens.use(namespace, secret.name))
       return { error: invalidated };
-    return { user: userOf(verified), audiences: accepted };
+    return { user: userOf(verified), audiences: accepted, credential: verified.credential };
   }
 
   async #verify(token: string): Promise<VerifiedToken | undefined> {
     if (token.split(".").length !== 3) return undefined;
-    const { decodeProtectedHeader, jwtVerify } = await jose();
-    let tokenKeyId: string | undefined;
-    try {
-      tokenKeyId = decodeProtectedHeader(token).kid;
-    } catch {
-      return undefined;
-    }
-    for (const key of this.#publicKeys) {
-      if (tokenKeyId !== undefined && tokenKeyId !== (await keyId(key))) continue;
+    const { jwtVerify } = await jose();
+    const claimed = claimedKeyId(token);
+    for (const [keyId, { key, credential }] of this.#publicKeys) {
+      if (claimed !== undefined && claimed !== keyId) continue;
       try {
         const { payload } = await jwtVerify(token, key, {
           issuer: this.#keys.issuer,
@@ -190,6 +203,7 @@ export class ServiceAccountTokens {
         if (claim === undefined) return undefined;
         const audience = payload.aud ?? [];
         const verified: VerifiedToken = {
+          credential,
           claim,
           audiences: Array.isArray(audience) ? audience : [audience],
           id: payload.jti ?? "",
@@ -243,11 +257,11 @@ export class ServiceAccountTokens {
   async keySet(): Promise<{ keys: Jose.JWK[] }> {
     const { exportJWK } = await jose();
     const keys = await Promise.all(
-      this.#publicKeys.map(async (key) => ({
+      [...this.#publicKeys].map(async ([kid, { key }]) => ({
         use: "sig",
         ...(await exportJWK(key)),
-        kid: await keyId(key),
-        alg: key.asymmetricKeyType === "rsa" ? "RS256" : "ES256",
+        kid,
+        alg: algorithmOf(key),
       })),
     );
     return { keys };
@@ -260,24 +274,13 @@ export class ServiceAccountTokens {
       jwks_uri: `${this.#keys.issuer}/openid/v1/jwks`,
       response_types_supported: ["id_token"],
       subject_types_supported: ["public"],
-      id_token_signing_alg_values_supported: [this.#algorithm],
+      id_token_signing_alg_values_supported: [algorithmOf(this.#signer.key)],
     };
   }
 }
 
-const keyIds = new WeakMap<KeyObject, Promise<string>>();
-
-function keyId(key: KeyObject): Promise<string> {
-  const cached = keyIds.get(key);
-  if (cached !== undefined) return cached;
-  const id = thumbprint(key);
-  keyIds.set(key, id);
-  return id;
-}
-
-async function thumbprint(key: KeyObject): Promise<string> {
-  const { calculateJwkThumbprint, exportJWK } = await jose();
-  return calculateJwkThumbprint(await exportJWK(key), "sha256");
+function algorithmOf(key: KeyObject): string {
+  return key.asymmetricKeyType === "rsa" ? "RS256" : "ES256";
 }
 
 /** Imports jose on first use, to speed up startup. */

@@ -1,22 +1,28 @@
 /** Opens TLS connections from the API server to kubelets, using the API server's client certificate. */
 import { connect } from "node:tls";
+import type { TLSSocket } from "node:tls";
 import type { AgentDialer } from "./options.ts";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
+import { closeUntrusted } from "#lib/tls/credentials.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 
 const connectTimeoutMs = 5_000;
 /** Without TCP keepalive, a followed log or an idle shell would never notice that its node is down. */
 const keepAliveMs = 15_000;
 
-/** `tls` is called for each connection, because certificates are renewed. */
+/** Each request gets a new connection, with the current `tls`. Call `closeUntrusted` when its bundle has changed. */
 export function tlsAgentDialer(
-  tls: () => { ca: string; cert: string; key: string },
+  tls: () => TlsCredentials,
   verifyNode?: VerifyNode,
-): AgentDialer {
+): AgentDialer & { closeUntrusted: () => void } {
+  const open = new Set<TLSSocket>();
   return {
+    closeUntrusted: () => closeUntrusted(open, tls().ca),
     dial({ name, address, port }) {
       return new Promise((resolve, reject) => {
+        const credentials = tls();
         // A kubelet's certificate contains its node name. Verifying the name prevents impersonation by a host that
         // merely holds the address.
         const socket = connect({
@@ -24,7 +30,7 @@ export function tlsAgentDialer(
           port,
           servername: name,
           ALPNProtocols: ["http/1.1"],
-          ...tls(),
+          ...credentials,
         });
         const fail = (reason: string, cause?: unknown): void => {
           socket.destroy();
@@ -35,6 +41,8 @@ export function tlsAgentDialer(
         socket.once("error", (cause) => fail(cause.message, cause));
         socket.once("secureConnect", () => {
           clearTimeout(timer);
+          if (tls().ca !== credentials.ca) closeUntrusted([socket], tls().ca);
+          open.add(socket.once("close", () => open.delete(socket)));
           socket.setNoDelay(true);
           socket.setKeepAlive(true, keepAliveMs);
           Promise.resolve(verifyNode?.(name, socket)).then(

@@ -21,12 +21,12 @@ export interface AgentDialer {
 export interface FrontProxy {
   /** The common name of the client certificate. */
   readonly name: string;
-  /** The cluster's client CA, in PEM. */
-  readonly clientAuthority: string;
-  /**
-   * Returns the front proxy CA in PEM. Returns `known` if that certificate is still usable. Pass "" if none is known.
-   */
+  /** Returns the cluster's client CAs, in PEM. */
+  clientAuthority(): string;
+  /** Returns the front proxy CAs in PEM. Reuses the certificates of the bundle `known` that are still usable. */
   authority(known: string): Promise<string>;
+  /** Reports whether a key rotation has advanced beyond the keys that this server has at the time of the call. */
+  isBehind?(): Promise<boolean>;
   /** Returns the current client certificate and its key, in PEM. */
   identity(): Promise<{ certificate: string; key: string }>;
 }

@@ -9,8 +9,10 @@ import { joinHostPort } from "#lib/base/host-port.ts";
 import type { HttpFilter, HttpHandler, HttpRequest, HttpRoute } from "#lib/base/http.ts";
 import type { ExtensionResource } from "#kube/kinds/extension.ts";
 import { serveMergedOpenApi } from "./aggregation/remote-openapi.ts";
+import { publishAuthenticationConfig } from "./aggregation/authentication-config.ts";
 import { AvailabilityChecker } from "./aggregation/availability-checker.ts";
 import { Impersonator } from "#apiserver/auth/impersonation.ts";
+import type { TokenKeys } from "#apiserver/auth/service-account-tokens.ts";
 import { KubernetesEndpoints } from "./bootstrap/kubernetes-endpoints.ts";
 import { watchPort } from "./bootstrap/port-watch.ts";
 import { ServerLease } from "./bootstrap/server-lease.ts";
@@ -52,6 +54,9 @@ export interface ApiServer {
   setFilter(filter: HttpFilter | undefined): void;
   /** Serves an in-process upgrade request. The response is written to the socket. */
   upgrade(request: HttpRequest, socket: Socket): void;
+  setTokenKeys(keys: TokenKeys): void;
+  /** Publishes the current CAs of `frontProxy` to aggregated API servers. Startup does this too. */
+  publishAuthorities(): Promise<void>;
   readonly requestTotals: Readonly<RequestMeter["totals"]>;
   close(): Promise<void>;
 }
@@ -128,6 +133,11 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
         socket,
         Buffer.alloc(0),
       ),
+    setTokenKeys: (keys) => components.tokens.setKeys(keys),
+    async publishAuthorities() {
+      await startUp.waitWithTimeout();
+      if (options.frontProxy) await publishAuthenticationConfig(registry, handler, options.frontProxy);
+    },
     requestTotals: core.meter.totals,
     async close() {
       startUp.close();

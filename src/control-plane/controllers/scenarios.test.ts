@@ -16,7 +16,7 @@ const minScenarios = 3;
 const options = {
   clusterCidr: "10.42.0.0/16",
   serviceCidr: "10.43.0.0/16",
-  rootCa: "(the authority)",
+  trust: { rootCa: () => "(the authority)" },
   nodeName: "node-a",
   certificates: {},
 } as ManagerOptions;

@@ -55,7 +55,7 @@ export class ControlLoop {
     this.#meter = options.metrics && loopMeter(options.metrics, name);
     this.#queue = new WorkQueue({ clock: options.clock, cooldownMs, ...backoff, meter: this.#meter });
     this.#subscribe();
-    this.#unsubscribe = options.controller.subscribe?.((key) => this.add(key));
+    this.#unsubscribe = options.controller.subscribe?.((key) => this.add(key), options.view);
   }
 
   /** Starts the workers. The keys of all cached objects are already queued at this point. */

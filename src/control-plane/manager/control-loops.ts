@@ -78,8 +78,8 @@ export function controllersFor(
     endpointSliceMirroringController,
     namespaceController,
     serviceAccountController,
-    serviceAccountTokenController(options.rootCa),
-    rootCaController(options.rootCa),
+    serviceAccountTokenController(options.trust),
+    rootCaController(options.trust),
     garbageCollector,
     eventExpiryController,
     resourceQuotaController,
@@ -103,7 +103,7 @@ export function controllersFor(
     fencingController(signals),
     ...(options.certificates === undefined
       ? []
-      : [certificateApprovingController, certificateSigningController]),
+      : [certificateApprovingController, certificateSigningController(options.trust)]),
     certificateCleanerController,
     bootstrapTokenCleanerController,
     bootstrapSignerController,

@@ -118,7 +118,7 @@ export class SimulatedCluster {
       leader === "n1" ? [nodeLifecycleController(this.#observer), taintEvictionController()] : [];
     this.#loops = controllers.map((controller) => {
       const dueMs = new Map([...this.#hosts.keys()].map((name) => [name, 0]));
-      controller.subscribe?.((name) => dueMs.set(name, 0));
+      controller.subscribe?.((name) => dueMs.set(name, 0), this.world);
       return { controller, dueMs };
     });
   }

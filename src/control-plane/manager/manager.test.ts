@@ -39,7 +39,7 @@ function start(): Fixture {
     nodeName: "node-a",
     clusterCidr: "10.42.0.0/16",
     serviceCidr: "10.43.0.0/16",
-    rootCa: "CA",
+    trust: { rootCa: () => "CA" },
   });
   return { api, manager, lead: (leadership) => callback?.(leadership) };
 }

@@ -8,6 +8,7 @@ import type {
   Controller,
   PortProbeResult,
 } from "#control-plane/controllers/controller.ts";
+import type { ClusterTrust } from "#control-plane/controllers/access/cluster-trust.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { ExpressionWarning } from "#kube/kinds/types/admissionregistration-v1.d.ts";
@@ -30,8 +31,7 @@ export interface ManagerOptions {
   serviceCidr: string;
   /** The inclusive NodePort range. Defaults to 30000-32767. */
   nodePorts?: { first: number; last: number };
-  /** The cluster's CA certificate as PEM, which is published in every namespace. */
-  rootCa: string;
+  trust: ClusterTrust;
   /** Reports unreachable hosts before their Leases expire. */
   machines?: HostReachability;
   /** Reports offline control plane members and periods without a leader. See `ReplicaHandle.onStatus`. */

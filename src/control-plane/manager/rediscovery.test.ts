@@ -52,7 +52,7 @@ async function start(t: TestContext, latencyMs: number) {
     nodeName: "node-a",
     clusterCidr: "10.42.0.0/16",
     serviceCidr: "10.43.0.0/16",
-    rootCa: "CA",
+    trust: { rootCa: () => "CA" },
   });
   t.after(() => manager.close());
   const advance = (durationMs: number) =>

@@ -52,7 +52,7 @@ async function start(t: TestContext) {
       nodeName: "node",
       clusterCidr: "10.42.0.0/16",
       serviceCidr: "10.96.0.0/16",
-      rootCa: "CA",
+      trust: { rootCa: () => "CA" },
     });
     const isObserved = async () => (await send("GET", path)).body.status.observedGeneration === 1;
     await until(isObserved, "the controller to observe the object").finally(() => manager.close());

@@ -10,9 +10,8 @@ import { createApiServer } from "#apiserver/server/server.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
 import { checkLastCopies } from "#storage/replication/eviction.ts";
 import { createManagement } from "#cluster/membership/management.ts";
-import { createFrontProxy } from "#cluster/pki/front-proxy.ts";
 import { NodeConnections } from "#cluster/pki/node-connections.ts";
-import { apiChain, clusterTls } from "#cluster/pki/renewal.ts";
+import { clusterTls } from "#cluster/pki/renewal.ts";
 import { createBackupRoute } from "#cluster/recovery/backup.ts";
 import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { createRecoveryRoute } from "#cluster/recovery/recovery.ts";
@@ -31,6 +30,7 @@ import { version } from "#lib/base/version.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import { createApiFiles, startNodeEncryption, startNodeAuthentication } from "./api-flags.ts";
 import type { ApiFiles } from "./api-flags.ts";
+import { frontProxyOf, listenWithCurrentKeys, tokenKeysOf } from "./api-trust.ts";
 import { configMapRules } from "./config-map-rules.ts";
 import type { ControlPlaneContext, StartupPhase } from "./context.ts";
 import { managementOptions } from "./management.ts";
@@ -50,7 +50,6 @@ export async function startApiServer(
   addonsStarted: Promise<void>,
 ) {
   const { dataDir, identity, replica, lifecycle, logger } = node;
-  const { pki } = node.currentPki;
   const verifyNode = lifecycle.add("node connections", new NodeConnections(replica.backend)).verify;
   node.mesh?.verifyNodesWith(verifyNode);
   const files = createApiFiles(node, () => phase().services?.client);
@@ -99,17 +98,9 @@ export async function startApiServer(
         .catch((error: unknown) => `# failed to read datastore metrics: ${String(error)}\n`)),
     ...(encryption.config && { kmsProblems: encryption.config.problems }),
   });
-  const listener = await server.listen({
-    host: node.apiOnly ? "127.0.0.1" : wildcardAddress(identity.settings.serviceCidr),
-    port: node.apiPort,
-    cert: apiChain(pki),
-    key: pki.apiServer.key,
-    clientCa: pki.trust.bundles.cluster,
-  });
+  const host = node.apiOnly ? "127.0.0.1" : wildcardAddress(identity.settings.serviceCidr);
+  const listener = await listenWithCurrentKeys(server, { host, port: node.apiPort }, node);
   lifecycle.add("API server", server);
-  node.currentPki.onChange((next) =>
-    listener.setCredentials({ ...clusterTls(next, "apiServer"), cert: apiChain(next) }),
-  );
   return {
     server,
     listener,
@@ -135,7 +126,8 @@ function nodeOptions(
   verifyNode: VerifyNode,
 ): Omit<ApiServerOptions, "backend"> {
   const { identity, currentPki: certificates, replica } = node;
-  const authorities = certificates.pki.trust.signer;
+  const agentDialer = tlsAgentDialer(() => clusterTls(certificates.pki, "apiClient"), verifyNode);
+  certificates.onChange(agentDialer.closeUntrusted);
   return {
     kinds: allKinds,
     clock: systemClock,
@@ -145,7 +137,7 @@ function nodeOptions(
     serviceAccounts: {
       issuer: tokenIssuer(identity.settings),
       extendsExpiration: flags["service-account-extend-token-expiration"],
-      privateKey: authorities.serviceAccountKey,
+      ...tokenKeysOf(certificates.pki.trust),
     },
     serviceCidr: identity.settings.serviceCidr,
     nodePorts: nodePortRangeOf(identity),
@@ -156,8 +148,8 @@ function nodeOptions(
     // Lets calls to webhooks and aggregated APIs avoid endpoints on unreachable nodes.
     machines: node.machines,
     onMembers: (callback) => replica.onStatus(callback),
-    frontProxy: createFrontProxy(authorities.cluster, () => systemClock.nowMs()),
+    frontProxy: frontProxyOf(certificates, replica.backend),
     // Connects to kubelets, for example for logs and exec.
-    agentDialer: tlsAgentDialer(() => clusterTls(certificates.pki, "apiClient"), verifyNode),
+    agentDialer,
   };
 }

@@ -15,6 +15,7 @@ import type { HttpHandler } from "#lib/base/http.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { addonParts } from "../addons.ts";
 import type { NodeApi } from "./api-server.ts";
+import { clusterTrustOf } from "./api-trust.ts";
 import type { ControlPlaneContext } from "./context.ts";
 import { createComponentClient, componentMetrics, withProcessMetrics } from "./metrics.ts";
 import { nodePortRangeOf } from "./own-ports.ts";
@@ -24,7 +25,6 @@ export async function startControllers(
   { server, adminHandler }: NodeApi,
 ): Promise<void> {
   const { identity, replica, machines: reachability, lifecycle, logger } = node;
-  const { pki } = node.currentPki;
   const { startManager } = await import("#control-plane/manager/manager.ts");
   const ofAddons = await Promise.all(Object.values(addonParts).flatMap((each) => each.controllers?.() ?? []));
   const metrics = { controllers: componentMetrics(), scheduler: componentMetrics() };
@@ -58,7 +58,7 @@ export async function startControllers(
     clusterCidr: identity.settings.clusterCidr,
     serviceCidr: identity.settings.serviceCidr,
     nodePorts: nodePortRangeOf(identity),
-    rootCa: pki.trust.bundles.cluster,
+    trust: clusterTrustOf(node.currentPki),
     ...(identity.settings.datastore === undefined
       ? { onPeers: (callback) => replica.onStatus(callback) }
       : {}),
@@ -68,7 +68,7 @@ export async function startControllers(
     checkPolicyTypes: (policy) => policyTypeWarnings(server.registry, policy),
     certificates: {
       read: readRequest,
-      sign: (request) => signAsRequested(pki.trust.signer.cluster, request),
+      sign: (request) => signAsRequested(node.currentPki.pki.trust.settled.cluster, request),
     },
   });
   lifecycle.add("controller manager", manager);

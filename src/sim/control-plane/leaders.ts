@@ -125,7 +125,7 @@ export class Leaders {
       nodeName: "simulated",
       clusterCidr: "10.42.0.0/16",
       serviceCidr: "10.43.0.0/16",
-      rootCa: "simulated",
+      trust: { rootCa: () => "simulated" },
     });
     return { manager, transport, notify: (leadership) => notify(leadership) };
   }

@@ -243,7 +243,7 @@ export class VolumeCluster {
       nodeName: "leader",
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",
-      rootCa: "",
+      trust: { rootCa: () => "" },
       moreControllers: storageControllers(leaderHooks),
     });
   }

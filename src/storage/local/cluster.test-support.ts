@@ -79,7 +79,7 @@ export class StorageTestCluster {
       nodeName: "leader",
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",
-      rootCa: "",
+      trust: { rootCa: () => "" },
       moreControllers: [...storageControllers(leaderHooks), ...moreControllers],
     });
   }

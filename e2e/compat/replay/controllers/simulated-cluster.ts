@@ -55,7 +55,7 @@ export async function withSimulatedCluster<T>(
     clusterCidr: "10.32.0.0/12",
     serviceCidr,
     checkPolicyTypes: (policy) => policyTypeWarnings(api.registry, policy),
-    rootCa: authority.certificate,
+    trust: { rootCa: () => authority.certificate },
     certificates: {
       read: (request) => clock.pauseFor(readRequest(request)),
       sign: (request) => clock.pauseFor(signAsRequested(authority, request)),

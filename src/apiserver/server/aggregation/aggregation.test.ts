@@ -4,7 +4,9 @@ import https from "node:https";
 import { after, before, test } from "node:test";
 import { X509Certificate } from "node:crypto";
 import { until } from "#lib/testing/until.test-support.ts";
-import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { issueCertificate } from "#cluster/pki/certificates.ts";
+import { createAuthorities } from "#cluster/pki/authorities.ts";
+import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { createFrontProxy } from "#cluster/pki/front-proxy.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import type { ApiServer } from "../server.ts";
@@ -25,8 +27,9 @@ let extension: ExtensionServer;
 const call = clientOf(() => api);
 
 before(async () => {
-  authority = await createAuthority("cluster", 3650);
-  api = testServer({ frontProxy: createFrontProxy(authority, Date.now) });
+  const trust = trustOf(settledState(await createAuthorities()));
+  authority = trust.signer.cluster;
+  api = testServer({ frontProxy: createFrontProxy(() => trust, Date.now) });
   await api.ready();
   const published = await call(
     "GET",

@@ -23,7 +23,7 @@ export async function publishAuthenticationConfig(
   const oldData = (existing?.["data"] ?? {}) as Record<string, string | undefined>;
   const list = (value: string): string => JSON.stringify([value]);
   const data: Record<string, string> = {
-    "client-ca-file": frontProxy.clientAuthority,
+    "client-ca-file": frontProxy.clientAuthority(),
     "requestheader-allowed-names": list(frontProxy.name),
     "requestheader-client-ca-file": await frontProxy.authority(oldData["requestheader-client-ca-file"] ?? ""),
     "requestheader-extra-headers-prefix": list("X-Remote-Extra-"),
@@ -31,16 +31,21 @@ export async function publishAuthenticationConfig(
     "requestheader-username-headers": list("X-Remote-User"),
   };
   if (Object.keys(data).every((each) => oldData[each] === data[each])) return;
+  // Outdated keys would drop a new CA, or bring back a retired one. This server publishes again when it has caught up.
+  if (data["client-ca-file"] !== frontProxy.clientAuthority())
+    return publishAuthenticationConfig(registry, handler, frontProxy);
+  if (await frontProxy.isBehind?.()) return;
+  const metadata = { name, resourceVersion: existing?.metadata.resourceVersion };
   const response = await handler({
     method: existing === undefined ? "POST" : "PATCH",
     path: existing === undefined ? path : `${path}/${name}`,
     query: "fieldManager=kube-apiserver",
     headers: { "content-type": existing === undefined ? "application/json" : "application/merge-patch+json" },
-    body: Buffer.from(JSON.stringify({ metadata: { name }, data })),
+    body: Buffer.from(JSON.stringify({ metadata, data })),
     signal: new AbortController().signal,
     user: serverUser,
   });
-  // A 409 means that another API server has just written the same data.
+  // A 409 means that another API server has just written the ConfigMap.
   if (response.status < 300 || response.status === 409) return;
   const text = Buffer.from(response.body as Uint8Array).toString("utf8");
   throw new Error(`failed to write ConfigMap ${name}: ${text.slice(0, 300)}`);

@@ -9,6 +9,8 @@ import { certificateSigningRequests } from "../kubernetes.ts";
 import type { CertificateSigningRequest } from "../kubernetes.ts";
 import { World } from "../transcript.test-support.ts";
 
+const controller = certificateSigningController({ rootCa: () => "authority" });
+
 const node: CertificateSubject = {
   commonName: "system:node:n1",
   organizations: ["system:nodes"],
@@ -39,17 +41,17 @@ function worldWithRequest(conditions: object[], spec: object = {}): World {
 
 test("signs an approved CSR once", () => {
   const approved = worldWithRequest([{ type: "Approved", status: "True" }], { expirationSeconds: 60 });
-  assert.deepEqual(approved.run(certificateSigningController, "r"), [
+  assert.deepEqual(approved.run(controller, "r"), [
     "readCertificateRequest",
     "signCertificate",
     "update status of CertificateSigningRequest r",
   ]);
   assert.equal(approved.get(certificateSigningRequests, undefined, "r")!.status.certificate, btoa("signed"));
-  assert.deepEqual(worldWithRequest([]).run(certificateSigningController, "r"), []);
+  assert.deepEqual(worldWithRequest([]).run(controller, "r"), []);
   const other = worldWithRequest([{ type: "Approved", status: "True" }], {
     signerName: "kubernetes.io/legacy-unknown",
   });
-  assert.deepEqual(other.run(certificateSigningController, "r"), []);
+  assert.deepEqual(other.run(controller, "r"), []);
 });
 
 test("does not auto-approve an unauthorized requester, and checks again later", () => {

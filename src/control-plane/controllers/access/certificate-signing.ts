@@ -1,6 +1,6 @@
 /**
  * Signs approved CSRs for the built-in signers, or marks them as Failed if they are invalid. The subject, SANs, usages
- * and duration come from the request.
+ * and duration come from the request. Requests stay pending during a key rotation.
  */
 import {
   certificateCondition,
@@ -14,20 +14,25 @@ import {
 import { on, self, updateStatus } from "../controller.ts";
 import type { CertificateSubject, Controller, Plan, View } from "../controller.ts";
 import { certificateSigningRequests } from "../kubernetes.ts";
+import { onTrustChange } from "./cluster-trust.ts";
+import type { ClusterTrust } from "./cluster-trust.ts";
 
 const signers = new Set<string>([clientSigner, kubeletClientSigner, kubeletServingSigner]);
 /** The default of upstream's --cluster-signing-duration, and upstream's minimum duration. */
 const maxSeconds = 365 * 24 * 3600;
 const minSeconds = 600;
 
-export const certificateSigningController: Controller = {
-  name: "certificatesigningrequest-signing-controller",
-  triggers: [on(certificateSigningRequests, self, (request) => request !== undefined)],
-  writes: [certificateSigningRequests],
-  plan: planSigning,
-};
+export function certificateSigningController(trust: ClusterTrust): Controller {
+  return {
+    name: "certificatesigningrequest-signing-controller",
+    triggers: [on(certificateSigningRequests, self, (request) => request !== undefined)],
+    subscribe: onTrustChange(trust, certificateSigningRequests),
+    writes: [certificateSigningRequests],
+    plan: (view, key, nowMs) => planSigning(view, key, nowMs, trust),
+  };
+}
 
-function* planSigning(view: View, key: string, nowMs: number): Plan {
+function* planSigning(view: View, key: string, nowMs: number, trust: ClusterTrust): Plan {
   const request = view.get(certificateSigningRequests, undefined, key);
   if (request === undefined || !signers.has(request.spec.signerName)) return;
   if ((request.status.certificate ?? "") !== "" || certificateCondition(request, "Failed") !== undefined)
@@ -43,6 +48,7 @@ function* planSigning(view: View, key: string, nowMs: number): Plan {
     yield* updateStatus(certificateSigningRequests, withCondition(request, failed, nowMs));
     return;
   }
+  if (trust.rotation?.withholds("certificates")) return;
   const requestedSeconds = request.spec.expirationSeconds ?? maxSeconds;
   const validSeconds = Math.max(minSeconds, Math.min(maxSeconds, requestedSeconds));
   const certificate = btoa((yield { type: "signCertificate", pem, usages, validSeconds }) as string);

@@ -3,13 +3,14 @@ import { create, on, self, update } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { configMaps, namespaces } from "../kubernetes.ts";
+import { onTrustChange } from "./cluster-trust.ts";
+import type { ClusterTrust } from "./cluster-trust.ts";
 
 const mapName = "kube-root-ca.crt";
 const description =
   "Contains a CA bundle that can be used to verify the kube-apiserver when using internal endpoints such as the internal service IP or kubernetes.default.svc. No other usage is guaranteed across distributions of Kubernetes clusters.";
 
-/** `rootCa` is PEM-encoded. */
-export function rootCaController(rootCa: string): Controller {
+export function rootCaController(trust: ClusterTrust): Controller {
   return {
     name: "root-ca-certificate-publisher-controller",
     triggers: [
@@ -20,8 +21,9 @@ export function rootCaController(rootCa: string): Controller {
         (_map, old) => old?.metadata.name === mapName,
       ),
     ],
+    subscribe: onTrustChange(trust, namespaces),
     writes: [configMaps],
-    plan: (view, key) => planRootCa(view, key, rootCa),
+    plan: (view, key) => planRootCa(view, key, trust.rootCa()),
   };
 }
 

@@ -5,7 +5,7 @@ import type { Secret } from "../kubernetes.ts";
 import { serviceAccountTokenController } from "./service-account-token.ts";
 import { World } from "../transcript.test-support.ts";
 
-const controller = serviceAccountTokenController("authority");
+const controller = serviceAccountTokenController({ rootCa: () => "authority" });
 const key = "default/robot-token";
 
 function secret(): Secret {

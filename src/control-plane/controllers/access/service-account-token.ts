@@ -3,7 +3,7 @@
  * removes references to deleted Secrets from ServiceAccounts.
  *
  * The token comes from a TokenRequest with the maximum lifetime (136 years) and is bound to the Secret, so it is valid
- * until the Secret or the ServiceAccount is deleted.
+ * until the Secret or the ServiceAccount is deleted. A key rotation replaces it.
  */
 import { hasReason } from "#lib/base/errors.ts";
 import { get, on, remove, self, splitKey, update } from "../controller.ts";
@@ -11,26 +11,28 @@ import type { Controller, Plan, View } from "../controller.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { secrets, serviceAccounts } from "../kubernetes.ts";
 import type { Secret, ServiceAccount } from "../kubernetes.ts";
+import { onTrustChange } from "./cluster-trust.ts";
+import type { ClusterTrust } from "./cluster-trust.ts";
 
 const secretType = "kubernetes.io/service-account-token";
 const nameAnnotation = "kubernetes.io/service-account.name";
 const uidAnnotation = "kubernetes.io/service-account.uid";
 const maxExpirationSeconds = 2 ** 32;
 
-/** `rootCa` is the PEM certificate that is stored in each Secret as ca.crt. */
-export function serviceAccountTokenController(rootCa: string): Controller {
+export function serviceAccountTokenController(trust: ClusterTrust): Controller {
   return {
     name: "serviceaccount-token-controller",
     triggers: [
       on(secrets, self, (secret, old) => (secret ?? old)?.type === secretType),
       on(serviceAccounts, secretsOfAccount),
     ],
+    subscribe: onTrustChange(trust, secrets),
     writes: [secrets, serviceAccounts],
-    plan: (view, key) => planToken(view, key, rootCa),
+    plan: (view, key) => planToken(view, key, trust),
   };
 }
 
-function* planToken(view: View, key: string, rootCa: string): Plan {
+function* planToken(view: View, key: string, trust: ClusterTrust): Plan {
   const { namespace, name } = splitKey(key);
   const secret = view.get(secrets, namespace, name);
   if (secret === undefined) yield* dropReferences(view, namespace, name);
@@ -47,14 +49,20 @@ function* planToken(view: View, key: string, rootCa: string): Plan {
     return;
   }
   const data: Record<string, string> = { ...secret.data };
-  const desired = { "ca.crt": btoa(rootCa), namespace: btoa(namespace) };
+  const desired = { "ca.crt": btoa(trust.rootCa()), namespace: btoa(namespace) };
+  const token = atob(data["token"] ?? "");
+  const needsToken = token === "" || trust.rotation?.isOutdated(token) === true;
   const isComplete =
-    (data["token"] ?? "") !== "" &&
+    !needsToken &&
     data["ca.crt"] === desired["ca.crt"] &&
     (data["namespace"] ?? "") !== "" &&
     expectedUid !== "";
   if (isComplete) return;
-  if ((data["token"] ?? "") === "") data["token"] = btoa(yield* requestToken(secret, accountName));
+  if (needsToken) {
+    data["token"] = btoa(yield* requestToken(secret, accountName));
+    // This is checked afterwards, because the key can change during the request.
+    if (trust.rotation?.withholds("tokens")) return;
+  }
   data["ca.crt"] = desired["ca.crt"];
   data["namespace"] ??= desired.namespace;
   const annotations = { ...secret.metadata.annotations, [uidAnnotation]: uid };

@@ -90,7 +90,7 @@ export class NodeProcess {
       nodeName: machine.name,
       clusterCidr: "10.42.0.0/16",
       serviceCidr: "10.43.0.0/16",
-      rootCa: "simulated",
+      trust: { rootCa: () => "simulated" },
       machines: this.#probes,
       onPeers: this.#subscription(() => quorum.statusFor(machine)),
       onLeadership: this.#subscription(() => ({
