@@ -4,6 +4,7 @@ import { joinHostPort } from "#lib/base/host-port.ts";
 import { formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
 import { localKubeconfigPath, readApiServers } from "#cluster/state/api-servers.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
+import { pkiPath } from "#cluster/pki/files.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 
@@ -29,6 +30,10 @@ export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki
     if (text !== readIfExists(path)) writeFileAtomicSync(path, text);
   };
   const { kubeconfig } = nodePaths(dataDir);
+  const previous = readIfExists(kubeconfig);
+  const credentials = [pki.admin.certificate, pki.trust.bundles.cluster];
+  if (previous !== undefined && !credentials.every((pem) => previous.includes(` ${btoa(pem)}\n`)))
+    writeFileAtomicSync(outdatedCopiesMark(dataDir), "");
   if (address === undefined) {
     write(kubeconfig, ownServer);
     rmSync(localKubeconfigPath(dataDir), { force: true });
@@ -36,4 +41,9 @@ export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki
     write(localKubeconfigPath(dataDir), ownServer);
     write(kubeconfig, `https://${joinHostPort(address, new URL(ownServer).port || 443)}`);
   }
+}
+
+/** This file exists from a change of the kubeconfig's credentials until the users' copies have them too. */
+export function outdatedCopiesMark(dataDir: string): string {
+  return pkiPath(dataDir, "kubeconfig-changed");
 }

@@ -30,6 +30,7 @@ import type { NodeApi } from "../components/api-server.ts";
 import type { ClusterServices, ControlPlaneContext, StartupPhase } from "../components/context.ts";
 import { startControllers } from "../components/controllers.ts";
 import { startNodeEtcdApi } from "../components/etcd-api.ts";
+import { maintainKubeconfigs } from "../components/kubeconfigs.ts";
 import { resignLeadership, startLocalNode } from "../components/local-node.ts";
 import { createComponentClient } from "../components/metrics.ts";
 import { applyNewClusterDefaults } from "../components/new-cluster.ts";
@@ -46,8 +47,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   let phase: StartupPhase = { name: "waiting-for-api" };
   const addonsStarted = Promise.withResolvers<void>();
   const api = await startApiServer(node, () => phase, addonsStarted.promise);
-  writeKubeconfig(dataDir, api.url, node.currentPki.pki);
-  node.currentPki.onChange((pki) => writeKubeconfig(dataDir, api.url, pki));
+  void maintainKubeconfigs(node, api.url);
   const etcdApi = { renew: async (nowMs: number) => (await phase.services?.etcdApi.renew(nowMs)) === true };
   const renew = createNodeRenewer({ ...node, etcdApi });
   const rotation = startKeyRotation(node, api, renew);

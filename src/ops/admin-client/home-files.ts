@@ -5,7 +5,7 @@
 import { statSync } from "node:fs";
 import { homedir, userInfo } from "node:os";
 import { systemDirectories } from "#lib/host/paths.ts";
-import { executeSync } from "#lib/host/subprocess.ts";
+import { execute, executeSync } from "#lib/host/subprocess.ts";
 
 export interface Account {
   uid: number;
@@ -14,7 +14,8 @@ export interface Account {
 }
 
 /** `readAs` truncates longer files. */
-export const readLimitBytes = 65_536;
+export const readLimitBytes = 2 ** 20;
+const timeoutMs = 30_000;
 
 /** Returns the account of this process. Ignores a HOME that belongs to another user, as after `sudo -E` or `su -m`. */
 export function ownAccount(): Account {
@@ -29,48 +30,68 @@ export function invokingAccount(environment = process.env): Account | undefined 
   if (!user) return undefined;
   const { exitCode, stdout } = executeSync("getent", ["passwd", "--", user]);
   if (exitCode !== 0) return undefined;
-  const [, , uid, gid, , home = ""] = stdout.split(":");
-  return uid === "0" ? undefined : { uid: Number(uid), gid: Number(gid), home };
+  const account = parseAccount(stdout);
+  return account.uid === 0 ? undefined : account;
+}
+
+/** Ignores groups and members that do not exist. */
+export async function groupMembers(groups: string[]): Promise<Account[]> {
+  const lookUp = async (database: string, keys: string[]): Promise<string[]> =>
+    (await execute("getent", [database, "--", ...keys], { timeoutMs })).stdout.match(/.+/g) ?? [];
+  const names = (await lookUp("group", groups)).flatMap((line) => line.split(":")[3]?.match(/[^,]+/g) ?? []);
+  return names.length === 0 ? [] : (await lookUp("passwd", names)).map(parseAccount);
+}
+
+/** On a node of `trivet lab`, such a home belongs to the real machine, which may run a cluster of its own. */
+export function isSharedWithLab({ home }: Account): boolean {
+  return home === process.env["TRIVET_LAB_SHARED_HOME"];
 }
 
 /** Returns undefined if the path does not exist, and "" for a symlink or anything else that is not a readable file. */
-export function readAs(account: Account, path: string): string | undefined {
+export async function readAs(account: Account, path: string): Promise<string | undefined> {
   const script = `[ -e "$1" ] || [ -L "$1" ] || exit 0
     echo
     if [ -f "$1" ] && [ -r "$1" ] && [ ! -L "$1" ]; then exec head -c ${readLimitBytes} "$1"; fi`;
-  const output = runAs(account, script, path);
+  const output = await runAs(account, script, path);
   return output === "" ? undefined : output.slice(1);
 }
 
 /** Replaces the file atomically, with mode 0600. Creates its directory with mode 0700. */
-export function writeAs(account: Account, path: string, text: string): void {
+export async function writeAs(account: Account, path: string, text: string): Promise<void> {
   const script = `umask 077
     mkdir -p "$(dirname "$1")"
     new=$(mktemp "$1.XXXXXX")
     trap 'rm -f "$new"' EXIT
     cat >"$new"
-    mv -fT "$new" "$1"`;
-  runAs(account, script, path, text);
+    sync "$new"
+    mv -fT "$new" "$1"
+    sync "$(dirname "$1")" || true`;
+  await runAs(account, script, path, text);
 }
 
 /** Removes the file, and also its directory if only kubectl's cache remains. */
-export function removeAs(account: Account, path: string): void {
+export async function removeAs(account: Account, path: string): Promise<void> {
   const script = `rm -f "$1"
     directory=$(dirname "$1")
     [ ! -L "$directory" ] || exit 0
     [ "$(ls -A "$directory")" != cache ] || rm -rf "$directory/cache/discovery" "$directory/cache/http"
     rmdir "$directory/cache" "$directory" 2>/dev/null || true`;
-  runAs(account, script, path);
+  await runAs(account, script, path);
 }
 
-function runAs({ uid, gid }: Account, script: string, path: string, input = ""): string {
-  const { exitCode, stdout, stderr, failure } = executeSync("/bin/sh", ["-ec", script, "sh", path], {
+function parseAccount(passwdLine: string): Account {
+  const [, , uid, gid, , home = ""] = passwdLine.split(":");
+  return { uid: Number(uid), gid: Number(gid), home };
+}
+
+async function runAs({ uid, gid }: Account, script: string, path: string, input = ""): Promise<string> {
+  const { exitCode, stdout, stderr, failure } = await execute("/bin/sh", ["-ec", script, "sh", path], {
     uid,
     gid,
     input,
     cwd: "/",
     baseEnv: { PATH: systemDirectories.join(":") },
-    timeoutMs: 30_000,
+    timeoutMs,
   });
   if (exitCode !== 0)
     throw new Error(stderr.split("\n")[0] || `${path}: ${failure?.error.message ?? "access failed"}`);

@@ -32,60 +32,60 @@ test("the user who invoked sudo is looked up, unless it is root or unknown", () 
     assert.equal(invokingAccount({ SUDO_USER }), undefined);
 });
 
-test("the user owns the copy, and only its own cluster removes it", options, (t) => {
+test("the user owns the copy, and only its own cluster removes it", options, async (t) => {
   const { dataDir, account, kube, issue, install } = setUp(t);
-  assert.equal(install(), join(kube, "config"));
+  assert.equal(await install(), join(kube, "config"));
   assert.partialDeepStrictEqual(statSync(kube), { ...nobody, mode: 0o40700 });
   assert.partialDeepStrictEqual(statSync(join(kube, "config")), { ...nobody, mode: 0o100600 });
   assert.deepEqual(readFileSync(join(kube, "config")), readFileSync(join(dataDir, "kubeconfig")));
   issue("another CA", "first");
-  removeKubeconfig(dataDir, account);
+  await removeKubeconfig(dataDir, account);
   assert.deepEqual(readdirSync(kube), ["config"]);
   issue("CA", "renewed");
-  removeKubeconfig(dataDir, account);
+  await removeKubeconfig(dataDir, account);
   assert.deepEqual(readdirSync(account.home), []);
 });
 
-test("kubectl's cache is removed with the last kubeconfig", options, (t) => {
+test("kubectl's cache is removed with the last kubeconfig", options, async (t) => {
   const { dataDir, account, kube, install } = setUp(t);
-  install();
-  for (const path of ["cache/http/answer", "other"]) writeAs(account, join(kube, path), "");
-  removeKubeconfig(dataDir, account);
+  await install();
+  for (const path of ["cache/http/answer", "other"]) await writeAs(account, join(kube, path), "");
+  await removeKubeconfig(dataDir, account);
   assert.deepEqual(readdirSync(kube), ["cache", "other"]);
   rmSync(join(kube, "other"));
-  install();
-  removeKubeconfig(dataDir, account);
+  await install();
+  await removeKubeconfig(dataDir, account);
   assert.deepEqual(readdirSync(account.home), []);
 });
 
-test("a foreign kubeconfig is kept, and the copy is written next to it", options, (t) => {
+test("a foreign kubeconfig is kept, and the copy is written next to it", options, async (t) => {
   const { kube, install } = setUp(t);
-  install();
+  await install();
   writeFileSync(join(kube, "config"), "mine");
-  assert.equal(install(), join(kube, "trivet.config"));
+  assert.equal(await install(), join(kube, "trivet.config"));
   assert.equal(readFileSync(join(kube, "config"), "utf8"), "mine");
 });
 
-test("a lab node neither replaces nor removes a copy in the machine's home directory", options, (t) => {
+test("a lab node neither replaces nor removes a copy in the machine's home directory", options, async (t) => {
   const { dataDir, account, kube, install } = setUp(t);
-  install();
+  await install();
   process.env["TRIVET_LAB_SHARED_HOME"] = account.home;
   t.after(() => delete process.env["TRIVET_LAB_SHARED_HOME"]);
-  assert.equal(install(), undefined);
-  removeKubeconfig(dataDir, account);
+  assert.equal(await install(), undefined);
+  await removeKubeconfig(dataDir, account);
   assert.deepEqual(readdirSync(kube), ["config"]);
 });
 
-test("symlinks in the home directory cannot redirect writes to root's files", options, (t) => {
+test("symlinks in the home directory cannot redirect writes to root's files", options, async (t) => {
   const { dataDir, kube, install, reported } = setUp(t);
   symlinkSync(dataDir, kube);
-  assert.equal(install(), undefined);
+  assert.equal(await install(), undefined);
   assert.match(reported.join(), /failed to write a kubeconfig in .*Permission denied/);
   rmSync(kube);
-  install();
+  await install();
   rmSync(join(kube, "config"));
   symlinkSync(join(dataDir, "target"), join(kube, "config"));
-  assert.equal(install(), join(kube, "trivet.config"));
+  assert.equal(await install(), join(kube, "trivet.config"));
   assert.deepEqual(readdirSync(dataDir), ["kubeconfig"]);
 });
 
@@ -95,12 +95,12 @@ test(
   async (t) => {
     const { dataDir } = await stoppedNode(t);
     const { account, kube } = setUp(t);
-    function installedServer(server: string, moreServers = {}): string {
+    async function installedServer(server: string, moreServers = {}): Promise<string> {
       writeFileSync(
         join(dataDir, "kubeconfig"),
         formatKubeconfig({ name: "t", user: "u", server, moreServers, ca: "CA" }),
       );
-      installKubeconfig(dataDir, account, assert.fail);
+      await installKubeconfig(dataDir, account, assert.fail);
       return readKubeconfig(join(kube, "config")).server;
     }
     const [first, moved, loopback] = [
@@ -108,12 +108,12 @@ test(
       "https://192.0.2.2:16443",
       "https://127.0.0.1:16443",
     ];
-    assert.equal(installedServer(first), loopback);
-    assert.equal(installedServer(first, { "trivet-n2": "https://192.0.2.9:16443" }), first);
-    assert.equal(installedServer(first), first);
-    assert.equal(installedServer(moved), loopback);
+    assert.equal(await installedServer(first), loopback);
+    assert.equal(await installedServer(first, { "trivet-n2": "https://192.0.2.9:16443" }), first);
+    assert.equal(await installedServer(first), first);
+    assert.equal(await installedServer(moved), loopback);
     writeIdentity(dataDir, { ...readIdentity(dataDir)!, addressGiven: true });
-    assert.equal(installedServer(moved), moved);
+    assert.equal(await installedServer(moved), moved);
   },
 );
 

@@ -1,8 +1,9 @@
 /**
- * Maintains copies of the admin kubeconfig in users' ~/.kube directories. Files that Trivet did not write are never
- * changed.
+ * Installs and removes copies of the admin kubeconfig in users' ~/.kube directories. Files that Trivet did not write
+ * are never replaced.
  */
 import { join } from "node:path";
+import { runBestEffort } from "#lib/async/progress.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { kubeconfigHeader, withLoopback } from "#kube/client/kubeconfig-text.ts";
@@ -11,7 +12,16 @@ import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import type { Account } from "./home-files.ts";
-import { invokingAccount, ownAccount, readAs, readLimitBytes, removeAs, writeAs } from "./home-files.ts";
+import {
+  invokingAccount,
+  isSharedWithLab,
+  ownAccount,
+  readAs,
+  readLimitBytes,
+  removeAs,
+  writeAs,
+} from "./home-files.ts";
+import { refreshKubeconfigs } from "./refresh-kubeconfigs.ts";
 
 type Report = (detail: string) => void;
 
@@ -20,8 +30,25 @@ export function kubectlUsers(): Account[] {
   return [ownAccount(), invokingAccount()].filter((each) => each !== undefined);
 }
 
+/** Like `installKubeconfig` for each user. The node then keeps their copies current. */
+export async function installKubeconfigs(
+  dataDir: string,
+  users: readonly Account[],
+  report: Report,
+): Promise<(string | undefined)[]> {
+  const paths = await Promise.all(users.map((user) => installKubeconfig(dataDir, user, report)));
+  await runBestEffort("updating edited copies", report, async () => {
+    await refreshKubeconfigs(dataDir, users, report);
+  });
+  return paths;
+}
+
 /** Returns the path of the user's copy, or undefined if none could be written. */
-export function installKubeconfig(dataDir: string, account: Account, report: Report): string | undefined {
+export async function installKubeconfig(
+  dataDir: string,
+  account: Account,
+  report: Report,
+): Promise<string | undefined> {
   const text = readIfExists(kubeconfigPath(dataDir));
   if (text === undefined) return undefined;
   // A second node on this host must not overwrite the kubeconfig of the default node.
@@ -31,42 +58,44 @@ export function installKubeconfig(dataDir: string, account: Account, report: Rep
     isCopyOf(existing, text) ||
     (existing.startsWith(kubeconfigHeader) && !isCopyOf(existing, defaultKubeconfig));
   try {
-    const path = candidatePaths(account).find((each) => mayOverwrite(readAs(account, each)));
-    if (path === undefined) return undefined;
-    writeAs(account, path, usesLoopback(dataDir, text, readAs(account, path)) ? withLoopback(text) : text);
-    return path;
+    for (const path of candidatePaths(account)) {
+      const existing = await readAs(account, path);
+      if (!mayOverwrite(existing)) continue;
+      await writeAs(account, path, usesLoopback(dataDir, text, existing) ? withLoopback(text) : text);
+      return path;
+    }
   } catch (error) {
     report(
       `failed to write a kubeconfig in ${account.home} ("trivet config" prints one): ${errorMessage(error)}`,
     );
-    return undefined;
   }
+  return undefined;
 }
 
 /** Updates the server address in the current user's copy. */
-export function updateKubeconfigAddress(
+export async function updateKubeconfigAddress(
   dataDir: string,
   from: NodeIdentity,
   address: string,
   report: Report,
-): void {
+): Promise<void> {
   const server = (host: string) => `https://${joinHostPort(host, from.ports.api)}`;
   try {
     const [account, text] = [ownAccount(), readIfExists(kubeconfigPath(dataDir)) ?? ""];
     for (const path of candidatePaths(account)) {
-      const copy = readAs(account, path) ?? "";
+      const copy = (await readAs(account, path)) ?? "";
       if (isCopyOf(copy, text) && Buffer.byteLength(copy) < readLimitBytes)
-        writeAs(account, path, copy.replaceAll(server(from.address), server(address)));
+        await writeAs(account, path, copy.replaceAll(server(from.address), server(address)));
     }
   } catch (error) {
     report(`failed to update ~/.kube/config: ${errorMessage(error)}; run "trivet up"`);
   }
 }
 
-export function removeKubeconfig(dataDir: string, account: Account): void {
+export async function removeKubeconfig(dataDir: string, account: Account): Promise<void> {
   const text = readIfExists(kubeconfigPath(dataDir)) ?? "";
   for (const path of candidatePaths(account))
-    if (isCopyOf(readAs(account, path) ?? "", text)) removeAs(account, path);
+    if (isCopyOf((await readAs(account, path)) ?? "", text)) await removeAs(account, path);
 }
 
 /**
@@ -81,9 +110,9 @@ function usesLoopback(dataDir: string, original: string, existing = ""): boolean
 }
 
 /** Root needs no fallback path, because it can read the node's own kubeconfig. */
-function candidatePaths({ uid, home }: Account): string[] {
-  // On a node of `trivet lab`, this directory belongs to the real machine, which may run a cluster of its own.
-  if (home === process.env["TRIVET_LAB_SHARED_HOME"]) return [];
+function candidatePaths(account: Account): string[] {
+  if (isSharedWithLab(account)) return [];
+  const { uid, home } = account;
   return (uid === 0 ? ["config"] : ["config", "trivet.config"]).map((name) => join(home, ".kube", name));
 }
 

@@ -81,7 +81,7 @@ export async function changeAddress(
   const moved = { ...identity, ...change };
   writeIdentity(dataDir, moved);
   const { updateKubeconfigAddress } = await import("#ops/admin-client/user-kubeconfig.ts");
-  updateKubeconfigAddress(dataDir, identity, change.address, (detail) => logger.warn(detail));
+  await updateKubeconfigAddress(dataDir, identity, change.address, (detail) => logger.warn(detail));
   return moved;
 }
 

@@ -22,7 +22,7 @@ import { runBestEffort } from "#lib/async/progress.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import { kubeconfigPath } from "#lib/host/paths.ts";
 import { execute } from "#lib/host/subprocess.ts";
-import { installKubeconfig, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
+import { installKubeconfigs, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
 import { installPackages, requireCgroups, requireDisk, requireFreePort } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
@@ -167,8 +167,8 @@ async function copyKubeconfig(
   const original = kubeconfigPath(dataDir);
   let copies: (string | undefined)[] = [];
   if (existsSync(original))
-    await context.progress.step("kubeconfig", (report) => {
-      copies = users.map((user) => installKubeconfig(dataDir, user, report));
+    await context.progress.step("kubeconfig", async (report) => {
+      copies = await installKubeconfigs(dataDir, users, report);
       const paths = copies.filter(Boolean).join(" and ");
       return paths === "" ? original : `${original}, copied to ${paths}`;
     });

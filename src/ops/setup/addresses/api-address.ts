@@ -11,7 +11,7 @@ import { familyOf } from "#kube/kinds/ip-families.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
-import { installKubeconfig, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
+import { installKubeconfigs, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
 import { clusterRanges, isOnLocalSubnet, nodeAddressRanges, requireUnusedAddresses } from "./conflicts.ts";
 import type { ReservedRanges } from "./conflicts.ts";
 
@@ -43,7 +43,7 @@ export async function setApiAddress(
     await writeSetting(client, clusterSettings.apiAddress, address);
   });
   await waitUntilServed(dataDir, identity, address ?? identity.address);
-  for (const user of kubectlUsers()) installKubeconfig(dataDir, user, report);
+  await installKubeconfigs(dataDir, kubectlUsers(), report);
 }
 
 export async function validateApiAddress(
