@@ -101,6 +101,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "pod-failover",
     "drill",
     "encryption",
+    "rotate-keys",
     "upgrade",
   ],
   "This node:": ["start", "stop", "shutdown", "stop-pods", "restart", "reset", "serve", "certs", "inspect"],

@@ -1,4 +1,4 @@
-/** Declares the commands that change the cluster's members and settings, and that test or restore its quorum. */
+/** Declares the commands that change the cluster's members, keys and settings, and that test or restore its quorum. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
 import { chosenTokenFlags } from "../microk8s/flags.ts";
@@ -17,10 +17,17 @@ export function addClusterCommands(program: Command, context: CommandContext): v
     .option("--keep-volumes", "keep local volumes, snapshots and backups on this host")
     .option(...discardLastCopyFlag)
     .action(async (flags) => (await import("./membership.ts")).leaveCommand(context, flags));
-  dataDir(program.command("remove-node <node>").description("remove another node, by name or address"))
+  const removeNode = dataDir(program.command("remove-node <node>"))
+    .description("remove another node, by name or address")
     .option("--force", "remove the node even if it is online")
     .option(...discardLastCopyFlag)
-    .action(async (name, flags) => (await import("./membership.ts")).removeNodeCommand(context, name, flags));
+    .option("--lock-out", "also rotate the cluster's keys, so that a lost machine has no access");
+  rotationFlags(removeNode).action(async (name, flags) =>
+    (await import("./membership.ts")).removeNodeCommand(context, name, flags),
+  );
+  rotationFlags(dataDir(program.command("rotate-keys")))
+    .description("replace the cluster's CAs and keys while pods keep running")
+    .action(async (flags) => (await import("./rotate-keys.ts")).rotateKeysCommand(context, flags));
   dataDir(
     program.command("voters [count]").description("show or set the number of datastore voters: 3, 5 or 7"),
   ).action(async (count, flags) => (await import("./settings.ts")).votersCommand(context, count, flags));
@@ -53,4 +60,12 @@ export function addClusterCommands(program: Command, context: CommandContext): v
     .option("--yes", "do not ask for confirmation")
     .addOption(timeout("how long to wait for the cluster to recover"))
     .action(async (flags) => (await import("./recover.ts")).recoverCommand(context, flags));
+}
+
+function rotationFlags(command: Command): Command {
+  return command
+    .option("--immediate", "retire leaked keys a minute sooner; pods may get 401 for up to a minute")
+    .option("--dry-run", "show what the rotation would replace, and what it would leave to you")
+    .option("--yes", "do not ask for confirmation")
+    .addOption(timeout("how long to wait for each phase of the rotation", 300));
 }

@@ -15,6 +15,8 @@ import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
 import { lastCopyGuard, roleOf } from "../shared/flags.ts";
 import { trivetCommandElsewhere } from "../shared/hints.ts";
 import { json } from "../shared/output.ts";
+import { departureWarning, removalWarning } from "../shared/removal-warning.ts";
+import type { RotationFlags } from "./rotate-keys.ts";
 
 export async function addNodeCommand(
   context: CommandContext,
@@ -67,14 +69,24 @@ export async function leaveCommand(
     return "removed";
   });
   await removeNodeFromHost(context, flags);
+  context.progress.line(departureWarning(status.node));
 }
 
 export async function removeNodeCommand(
   context: CommandContext,
   node: string,
-  flags: { dataDir: string; force?: boolean } & LastCopyFlags,
+  flags: { force?: boolean; lockOut?: boolean } & RotationFlags,
 ): Promise<void> {
+  if (flags.lockOut === true) return (await import("./rotate-keys.ts")).lockOutCommand(context, node, flags);
+  if (flags.dryRun === true || flags.immediate === true)
+    throw new Error("--dry-run and --immediate need --lock-out");
   const name = await resolveNodeName(flags.dataDir, node);
-  await removeOtherNode(flags.dataDir, name, flags.force === true, lastCopyGuard(context, flags));
+  const role = await removeOtherNode(
+    flags.dataDir,
+    name,
+    flags.force === true,
+    lastCopyGuard(context, flags),
+  );
   context.print(`node ${name} was removed from the cluster`);
+  context.progress.line(removalWarning(name, role));
 }

@@ -54,7 +54,14 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
   },
   token: { "Generate a token for --token-file": "generate", "Revoke the worker token": "revoke worker" },
   leave: { "Leave the cluster, but keep local volumes on this host": "--keep-volumes" },
-  "remove-node": { "Remove a node that is permanently offline": "node-3" },
+  "remove-node": {
+    "Remove a node that is permanently offline": "node-3",
+    "Lock out a stolen machine": "node-3 --lock-out --yes",
+  },
+  "rotate-keys": {
+    "Replace CAs that expire soon": "--yes",
+    "Revoke a leaked backup or administrator kubeconfig": "--immediate --yes",
+  },
   voters: { "Tolerate two node failures (needs five nodes)": "5" },
   "api-address": { "Serve the API at a virtual IP": "192.0.2.100" },
   "pod-failover": { "Replace the pods of a failed node within a minute": "1m" },

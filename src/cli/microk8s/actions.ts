@@ -24,6 +24,7 @@ import { disableCommand, enableCommand } from "../addons/actions.ts";
 import { startCommand, stopCommand, stopPodsCommand } from "../node/actions.ts";
 import { addonTeardown as teardown } from "../shared/addon-teardown.ts";
 import type { CommandContext } from "../shared/context.ts";
+import { removalWarning } from "../shared/removal-warning.ts";
 import { lastCopyGuard, roleOf } from "../shared/flags.ts";
 import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
 
@@ -169,8 +170,9 @@ export async function removeNodeCommand(
   { dataDir, force = false, ...flags }: Flags & LastCopyFlags & { force?: boolean },
 ): Promise<void> {
   requireControlPlane(dataDir);
-  const wasMember = await removeDepartedNode(dataDir, node, force, lastCopyGuard(context, flags));
+  const removed = await removeDepartedNode(dataDir, node, force, lastCopyGuard(context, flags));
   context.print(
-    `Node ${node} ${wasMember ? "was removed from" : "has already left, or was never in"} the cluster.`,
+    `Node ${node} ${removed ? "was removed from" : "has already left, or was never in"} the cluster.`,
   );
+  if (removed) context.progress.line(removalWarning(removed.name, removed.role));
 }

@@ -3,13 +3,10 @@
  * settings register them.
  */
 import { randomBytes } from "node:crypto";
-import * as v from "valibot";
 import type { CommandContext } from "../shared/context.ts";
-import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
-import { requireControlPlane } from "#ops/admin-client/node-access.ts";
+import { callManagement } from "#ops/admin-client/management-client.ts";
+import { listSharedTokens } from "#ops/setup/membership.ts";
 import { json, table } from "../shared/output.ts";
-
-const tokenList = v.object({ tokens: v.array(v.object({ role: v.string(), id: v.string() })) });
 
 export function generateCommand(context: CommandContext): void {
   context.print(randomBytes(32).toString("hex"));
@@ -19,7 +16,7 @@ export async function listCommand(
   context: CommandContext,
   flags: { dataDir: string; format: string },
 ): Promise<void> {
-  const tokens = await listTokens(flags.dataDir);
+  const tokens = await listSharedTokens(flags.dataDir);
   if (flags.format === "json") context.print(json({ tokens }));
   else if (tokens.length === 0) context.print("the cluster has no pre-shared token");
   else
@@ -36,13 +33,8 @@ export async function revokeCommand(
   role: string,
   flags: { dataDir: string },
 ): Promise<void> {
-  const token = (await listTokens(flags.dataDir)).find((each) => each.role === role);
+  const token = (await listSharedTokens(flags.dataDir)).find((each) => each.role === role);
   if (token === undefined) return context.print(`the cluster has no ${role} token: nothing to do`);
   await callManagement(flags.dataDir, "POST", "shared-tokens", { revoke: [token.id] });
   context.print(`the ${role} token ${token.id} is revoked; nodes that have joined with it are not affected`);
-}
-
-async function listTokens(dataDir: string) {
-  requireControlPlane(dataDir);
-  return (await queryManagement(tokenList, dataDir, "GET", "shared-tokens")).tokens;
 }

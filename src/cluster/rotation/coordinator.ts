@@ -43,7 +43,11 @@ export class Coordinator {
     const view = { position: positionOf(rotation), nodes, pendingSecrets: secrets.map(({ name }) => name) };
     const { step, times } = planRotation(view, this.#times, clock.monotonicMs());
     this.#times = times;
-    if (step.type === "advance") await this.#update(rotation, { phase: step.phase });
+    if (step.type === "advance")
+      await this.#update(rotation, {
+        phase: step.phase,
+        ...(step.phase === "done" && { finishedMs: clock.nowMs() }),
+      });
     if (step.type === "replace")
       await this.#replace(
         rotation,

@@ -23,6 +23,7 @@ export type Participant = v.InferOutput<typeof participantSchema>;
 export const rotationStatusSchema = v.object({
   position: positionSchema,
   startedMs: v.optional(v.number()),
+  finishedMs: v.optional(v.number()),
   nodes: v.array(participantSchema),
   /** The cluster's other secrets, which the phase `rekey` replaces in this order. */
   secrets: v.array(v.object({ name: v.string(), isReplaced: v.boolean() })),

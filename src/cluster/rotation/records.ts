@@ -19,6 +19,7 @@ export const rotationSchema = v.object({
   /** The fingerprint of the new cluster CA. */
   fingerprint: v.string(),
   startedMs: v.number(),
+  finishedMs: v.optional(v.number()),
   /** The new keys, sealed for each node that was a control-plane node at the start. */
   boxes: v.array(v.object({ node: v.string(), box: v.string() })),
   /** The names of the cluster's other secrets that have been replaced. */

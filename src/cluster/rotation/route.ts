@@ -42,6 +42,7 @@ async function status({ replica, currentPki }: RotationOptions, node: StartedNod
   return {
     position: positionOf(rotation ?? own),
     startedMs: rotation?.startedMs,
+    finishedMs: rotation?.finishedMs,
     nodes,
     secrets: (await node.clusterSecrets()).map(({ name }) => ({ name, isReplaced: replaced.includes(name) })),
     error: rotation?.error,

@@ -11,6 +11,9 @@ export const failureSchema = v.object({
   message: v.optional(v.string()),
   /** A newer release may have more reasons. */
   reason: v.optional(v.custom<StatusReason>((reason) => typeof reason === "string")),
+  details: v.optional(
+    v.object({ causes: v.exactOptional(v.array(v.object({ reason: v.exactOptional(v.string()) }))) }),
+  ),
 });
 
 /** Admits only cluster administrators, and turns errors into Status responses. */

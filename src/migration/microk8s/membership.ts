@@ -108,13 +108,13 @@ export async function leaveToSingleNode(host: Host, guard: DataGuard): Promise<b
   return true;
 }
 
-/** Returns false if there is no such node, which is normal after `leave`. A datastore member needs `force`. */
+/** Returns undefined if there is no such node, which is normal after `leave`. A datastore member needs `force`. */
 export async function removeDepartedNode(
   dataDir: string,
   node: string,
   force: boolean,
   guard: DataGuard,
-): Promise<boolean> {
+): Promise<{ name: string; role: NodeRole } | undefined> {
   const name = await resolveNodeName(dataDir, node);
   const { members } = (await readStatus(dataDir)).highAvailability;
   if (!force && members.some((member) => member.name === name))
@@ -122,10 +122,9 @@ export async function removeDepartedNode(
       `node "${name}" has not left: run "microk8s leave" there, or add --force if it is gone for good`,
     );
   try {
-    await removeOtherNode(dataDir, name, force, guard);
-    return true;
+    return { name, role: await removeOtherNode(dataDir, name, force, guard) };
   } catch (error) {
-    if (hasReason(error, "NotFound")) return false;
+    if (hasReason(error, "NotFound")) return undefined;
     throw error;
   }
 }

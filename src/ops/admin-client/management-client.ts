@@ -85,7 +85,10 @@ export async function callManagementOver(
     const text = await readText(response);
     if (response.status === 200) return JSON.parse(text);
     const failure = tryParseJson(failureSchema, text);
-    throw new StatusError(failure?.reason ?? "", failure?.message ?? text, { code: response.status });
+    throw new StatusError(failure?.reason ?? "", failure?.message ?? text, {
+      code: response.status,
+      ...(failure?.details && { details: failure.details }),
+    });
   } finally {
     await transport.close();
   }

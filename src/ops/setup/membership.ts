@@ -11,7 +11,12 @@ import { readIdentity } from "#cluster/state/identity.ts";
 import { noQuorumError } from "#cluster/state/no-quorum.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
-import { requireNode, requireServingNode, withAdminClient } from "#ops/admin-client/node-access.ts";
+import {
+  requireControlPlane,
+  requireNode,
+  requireServingNode,
+  withAdminClient,
+} from "#ops/admin-client/node-access.ts";
 import { hostAddresses } from "#ops/service/host-addresses.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
 import { readStatus } from "#ops/status/node-status.ts";
@@ -88,6 +93,12 @@ export async function createChosenToken(
   };
 }
 
+export async function listSharedTokens(dataDir: string): Promise<{ role: string; id: string }[]> {
+  requireControlPlane(dataDir);
+  const response = v.object({ tokens: v.array(v.object({ role: v.string(), id: v.string() })) });
+  return (await queryManagement(response, dataDir, "GET", "shared-tokens")).tokens;
+}
+
 /** A join token contains the node's address, which no other host can reach while this one is offline. */
 function requireNetwork(dataDir: string): void {
   const { address, addressGiven } = requireNode(dataDir);
@@ -154,16 +165,20 @@ export async function leaveCluster(dataDir: string, status: NodeStatus, guard: D
   await callManagement(dataDir, "DELETE", path, undefined, leaveTimeoutMs, endpoints);
 }
 
+/** Returns the role that the node had. */
 export async function removeOtherNode(
   dataDir: string,
   name: string,
   force: boolean,
   guard: DataGuard,
-): Promise<void> {
+): Promise<NodeRole> {
   const identity = readIdentity(dataDir);
   if (identity?.name === name)
     throw new Error(`"${name}" is this node: run "trivet leave" instead, or remove it from another node`);
   await requireServingNode(dataDir);
+  const member = (await readStatus(dataDir)).highAvailability.members.find((each) => each.name === name);
   await guard(dataDir, name);
   await callManagement(dataDir, "DELETE", `nodes/${encodeURIComponent(name)}${force ? "?force=true" : ""}`);
+  if (member === undefined) return "worker";
+  return member.witness ? "witness" : "control-plane";
 }

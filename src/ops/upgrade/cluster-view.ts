@@ -30,7 +30,8 @@ export interface ClusterView {
   /** Present only on a control-plane node. */
   admin?: {
     client: ApiClient;
-    otherNodes(): Promise<NodeSteps[]>;
+    /** With `names`, returns only those nodes. */
+    otherNodes(names?: readonly string[]): Promise<NodeSteps[]>;
     removedApis(targetApis: readonly string[]): Promise<RemovedApi[]>;
   };
   close?(): Promise<void>;
@@ -72,10 +73,15 @@ export async function openClusterView(dataDir: string, identity: NodeIdentity): 
     }),
     admin: {
       client: api.client,
-      async otherNodes() {
+      async otherNodes(names) {
+        const isSelected = ({ name }: Endpoint): boolean =>
+          name !== identity.name && (names?.includes(name) ?? true);
         const { cluster, peer } = readAuthorities(dataDir);
-        const kubelets = (await kubeletEndpoints(api)).filter(({ name }) => name !== identity.name);
-        const witnesses = members.filter(({ witness }) => witness).map(witnessEndpoint);
+        const kubelets = (await kubeletEndpoints(api)).filter(isSelected);
+        const witnesses = members
+          .filter(({ witness }) => witness)
+          .map(witnessEndpoint)
+          .filter(isSelected);
         return [
           ...upgradeClientsFor(kubelets, await issueCredentials(cluster)),
           ...upgradeClientsFor(witnesses, await issueCredentials(peer)),

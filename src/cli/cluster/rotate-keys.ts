@@ -1,0 +1,79 @@
+/** Implements `trivet rotate-keys` and `trivet remove-node --lock-out`. */
+import { requireNode } from "#ops/admin-client/node-access.ts";
+import { refreshKubeconfigs } from "#ops/admin-client/refresh-kubeconfigs.ts";
+import { kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
+import { removeGoal } from "#ops/keys/goal.ts";
+import type { RotationRequest } from "#ops/keys/goal.ts";
+import { takeInventory } from "#ops/keys/inventory.ts";
+import { keysClient, retryWhileUnavailable } from "#ops/keys/keys-client.ts";
+import { requireRotatingNode } from "#ops/keys/obstacles.ts";
+import { planKeyRotation, rotateKeys } from "#ops/keys/rotate.ts";
+import { requireRoot } from "#ops/service/preflight.ts";
+import { resolveNodeName } from "#ops/setup/membership.ts";
+import { kubeconfigPath } from "#lib/host/paths.ts";
+import { requireConfirmation } from "../shared/confirm.ts";
+import type { CommandContext } from "../shared/context.ts";
+import { lastCopyGuard } from "../shared/flags.ts";
+import type { LastCopyFlags } from "../shared/flags.ts";
+import { printable } from "../shared/output.ts";
+import { describeFollowUp, describePlan, describeResult } from "./rotation-report.ts";
+
+export interface RotationFlags extends LastCopyFlags {
+  dataDir: string;
+  yes?: boolean;
+  dryRun?: boolean;
+  immediate?: boolean;
+  timeout: number;
+}
+
+export async function rotateKeysCommand(context: CommandContext, flags: RotationFlags): Promise<void> {
+  requireRoot("rotate-keys");
+  requireRotatingNode(flags.dataDir);
+  await rotate(context, flags, { isImmediate: flags.immediate === true });
+}
+
+export async function lockOutCommand(
+  context: CommandContext,
+  argument: string,
+  flags: RotationFlags,
+): Promise<void> {
+  requireRoot("remove-node");
+  requireRotatingNode(flags.dataDir);
+  const name = await resolveNodeName(flags.dataDir, argument);
+  if (name === requireNode(flags.dataDir).name)
+    throw new Error(
+      `"${name}" is this node, and cannot lock itself out: run the command on another control-plane node`,
+    );
+  await rotate(context, flags, { isImmediate: flags.immediate === true, lostNode: { name, argument } });
+}
+
+async function rotate(
+  context: CommandContext,
+  flags: RotationFlags,
+  request: RotationRequest,
+): Promise<void> {
+  const [{ dataDir }, { progress }] = [flags, context];
+  const timeoutMs = flags.timeout * 1000;
+  const options = { dataDir, progress, timeoutMs, client: keysClient(dataDir, timeoutMs) };
+  const followUp = async (finishedMs = Date.now()): Promise<string[]> =>
+    describeFollowUp(
+      plan.goal,
+      await retryWhileUnavailable(() => takeInventory(dataDir, finishedMs), timeoutMs),
+    );
+
+  const plan = await planKeyRotation(options, request);
+  if (plan.goal.lostNode?.role !== undefined && !plan.isResumed)
+    await lastCopyGuard(context, flags)(dataDir, plan.goal.lostNode.name);
+  context.print(printable(describePlan(plan)));
+  if (flags.dryRun === true)
+    return context.print(printable([...(await followUp()), "", "nothing was changed (--dry-run)"]));
+  if (flags.yes !== true) await requireConfirmation("Continue?", "nothing was changed: confirm with --yes");
+
+  const status = await rotateKeys(options, plan);
+  await progress.step("kubeconfigs", async (report) =>
+    [kubeconfigPath(dataDir), ...(await refreshKubeconfigs(dataDir, kubectlUsers(), report))].join(", "),
+  );
+  context.print(printable(describeResult(plan.goal, status)));
+  context.print(printable(await followUp(status.finishedMs)));
+  removeGoal(dataDir);
+}

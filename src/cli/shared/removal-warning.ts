@@ -1,0 +1,23 @@
+/** Tells the user which credentials stay on a machine after its node has been removed. */
+import type { NodeRole } from "#cluster/state/token.ts";
+import { shellWord } from "./hints.ts";
+
+const kept: Record<NodeRole, string> = {
+  "control-plane":
+    "the cluster's CA keys, an administrator's kubeconfig and all Secrets, so it can still control the cluster",
+  worker: "the Secrets and tokens of its pods, and the keys of add-ons; its certificate is revoked",
+  witness: "a copy of the datastore; its certificate is revoked",
+};
+
+export function removalWarning(name: string, role: NodeRole): string {
+  return `Until it is erased, the machine keeps ${kept[role]}.\n${lockOutHint(name)}`;
+}
+
+/** For a control-plane node that has removed itself. */
+export function departureWarning(name: string): string {
+  return `Backups and deleted files on this disk can still reveal the cluster's keys.\n${lockOutHint(name)}`;
+}
+
+function lockOutHint(name: string): string {
+  return `If the machine is lost or changes hands, run "trivet remove-node ${shellWord(name)} --lock-out" in the cluster.`;
+}

@@ -1,0 +1,75 @@
+/** Collects what a key rotation affects in this cluster, but cannot replace. */
+import * as v from "valibot";
+import { pkiPath } from "#cluster/pki/files.ts";
+import type { ApiClient } from "#kube/client/types.ts";
+import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
+import { validate } from "#lib/base/validate.ts";
+import { requireNode, withAdminClient } from "#ops/admin-client/node-access.ts";
+import { readPolicy } from "#ops/backup/policy-client.ts";
+import { readEncryptionStatus } from "#ops/setup/encryption.ts";
+import { readStatus } from "#ops/status/node-status.ts";
+import { nodeHealth } from "#ops/upgrade/health.ts";
+import { findStalePods } from "./stale-pods.ts";
+import type { StalePods } from "./stale-pods.ts";
+
+/** Objects are listed as NAMESPACE/NAME. */
+export interface Inventory {
+  applicationSecrets: string[];
+  tokenSecrets: string[];
+  upstreamKubelets: string[];
+  hasExternalEtcd: boolean;
+  hasEtcdApi: boolean;
+  hasRegistry: boolean;
+  hasAcmeAccount: boolean;
+  /** The files with encryption keys that the user provides on this node. */
+  keyFiles: string[];
+  backups: { hasBucket: boolean; hasPassphrase: boolean; problems: string[] };
+  pods: StalePods;
+}
+
+const tokenSecretType = "kubernetes.io/service-account-token";
+const metadataList = v.object({
+  items: v.nullish(v.array(v.object({ metadata: v.object({ namespace: v.string(), name: v.string() }) }))),
+});
+
+export async function takeInventory(dataDir: string, finishedMs: number): Promise<Inventory> {
+  const hasExternalEtcd = requireNode(dataDir).settings.datastore !== undefined;
+  const { etcdApi, addons } = await readStatus(dataDir);
+  const { keyFile, providerConfig } = await readEncryptionStatus(dataDir);
+  const { policy, status } = hasExternalEtcd ? {} : await readPolicy(dataDir);
+  return withAdminClient(dataDir, async (client) => {
+    const [otherSecrets, tokenSecrets, nodes, pods] = await Promise.all([
+      listSecretNames(client, `type!=${tokenSecretType}`),
+      listSecretNames(client, `type=${tokenSecretType}`),
+      client.list<Node>({ group: "", version: "v1", plural: "nodes" }),
+      client.list<Pod>({ group: "", version: "v1", plural: "pods" }),
+    ]);
+    return {
+      applicationSecrets: otherSecrets.filter((name) => !name.startsWith("kube-system/trivet-")),
+      tokenSecrets,
+      upstreamKubelets: nodes.items.map(nodeHealth).flatMap(({ name, version }) => (version ? [] : name)),
+      hasExternalEtcd,
+      hasEtcdApi: etcdApi !== undefined,
+      hasRegistry: addons.enabled.includes("registry"),
+      hasAcmeAccount: otherSecrets.includes("kube-system/trivet-ingress-acme"),
+      keyFiles: [keyFile ?? [], providerConfig ?? []]
+        .flat()
+        .filter((path) => !path.startsWith(pkiPath(dataDir, "/"))),
+      backups: {
+        hasBucket: policy?.destination.type === "s3",
+        hasPassphrase: policy?.passphrase !== undefined,
+        problems: status?.problems ?? [],
+      },
+      pods: findStalePods(pods.items, tokenSecrets, finishedMs),
+    };
+  });
+}
+
+async function listSecretNames(client: ApiClient, fieldSelector: string): Promise<string[]> {
+  const list = await client.getPath("/api/v1/secrets", {
+    query: new URLSearchParams({ fieldSelector }).toString(),
+    accept: "application/json;as=PartialObjectMetadataList;v=v1;g=meta.k8s.io",
+  });
+  const { items } = validate(metadataList, list, "the list of Secrets");
+  return (items ?? []).map(({ metadata }) => `${metadata.namespace}/${metadata.name}`);
+}

@@ -1,0 +1,57 @@
+/** Calls the local node during a key rotation. Each attempt rereads the kubeconfig, which the rotation replaces. */
+import { rotationStatusSchema } from "#cluster/rotation/messages.ts";
+import type { RotationStatus } from "#cluster/rotation/messages.ts";
+import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
+import { retry } from "#lib/async/wait.ts";
+import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
+
+export type Report = (detail: string) => void;
+
+/** Each call waits for restarts and elections. */
+export interface KeysClient {
+  status(report?: Report): Promise<RotationStatus>;
+  /** Does nothing if the generation exists. */
+  start(generation: number, isImmediate: boolean): Promise<RotationStatus>;
+  /** Also removes a running node. */
+  removeNode(name: string): Promise<"removed" | "already removed" | "unknown">;
+}
+
+/** `timeoutMs` limits how long the node may be unavailable. */
+export function keysClient(dataDir: string, timeoutMs: number): KeysClient {
+  const query = (method: "GET" | "POST", body?: unknown, report?: Report): Promise<RotationStatus> =>
+    retryWhileUnavailable(
+      () => queryManagement(rotationStatusSchema, dataDir, method, "keys", body),
+      timeoutMs,
+      report,
+    );
+  return {
+    status: (report) => query("GET", undefined, report),
+    start: (generation, isImmediate) => query("POST", { generation, isImmediate }),
+    removeNode: (name) =>
+      retryWhileUnavailable(async () => {
+        try {
+          await callManagement(dataDir, "DELETE", `nodes/${encodeURIComponent(name)}?force=true`);
+          return "removed";
+        } catch (error) {
+          if (!(error instanceof StatusError && error.reason === "NotFound")) throw error;
+          return error.details?.causes?.[0]?.reason === revokedNodeCause ? "already removed" : "unknown";
+        }
+      }, timeoutMs),
+  };
+}
+
+export function retryWhileUnavailable<T>(
+  call: () => Promise<T>,
+  timeoutMs: number,
+  report?: Report,
+): Promise<T> {
+  function retryOn(error: unknown): boolean {
+    // A certificate can be retired during the request (401), and a starting node lacks some routes (404).
+    if (error instanceof StatusError && error.code < 500 && ![401, 404, 429].includes(error.code))
+      return false;
+    report?.(`waiting for the API: ${errorMessage(error)}`);
+    return true;
+  }
+  return retry(call, { timeoutMs, retryOn, intervalMs: { initialMs: 50, maxMs: 1000 } });
+}
