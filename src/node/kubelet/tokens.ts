@@ -38,38 +38,42 @@ export class TokenManager {
   }
 
   async get(pod: Pod, source: TokenSource): Promise<string> {
-    const key = tokenKey(pod, source);
-    const cached = this.#cache.get(key);
-    const nowMs = this.#clock.nowMs();
-    if (cached && !needsRefresh(cached, nowMs)) return cached.token;
-    try {
-      return await this.#request(key, pod, source);
-    } catch (error) {
-      // Fall back to the cached token while it is still valid.
-      if (cached && cached.expiresAtMs > nowMs) return cached.token;
-      throw error;
-    }
+    return (await this.#current(pod, source)).token;
   }
 
   /** Returns the token with its expiration time, in the form passed to CSI drivers. */
   async withExpiry(pod: Pod, source: TokenSource): Promise<{ token: string; expirationTimestamp: string }> {
-    const token = await this.get(pod, source);
-    return {
-      token,
-      expirationTimestamp: timestamp(this.#cache.get(tokenKey(pod, source))?.expiresAtMs ?? 0),
-    };
+    const { token, expiresAtMs } = await this.#current(pod, source);
+    return { token, expirationTimestamp: timestamp(expiresAtMs) };
   }
 
-  /** Returns the token that `get` last fetched. */
-  cached(pod: Pod, source: TokenSource): string | undefined {
-    return this.#cache.get(tokenKey(pod, source))?.token;
+  /** Forgets all tokens, including those whose request is still in flight. */
+  clear(): void {
+    this.#cache = new Map();
   }
 
   release(uid: string): void {
     for (const [key, cached] of this.#cache) if (cached.uid === uid) this.#cache.delete(key);
   }
 
-  async #request(key: string, pod: Pod, source: TokenSource): Promise<string> {
+  async #current(pod: Pod, source: TokenSource): Promise<CachedToken> {
+    const cache = this.#cache;
+    const key = tokenKey(pod, source);
+    const cached = cache.get(key);
+    const nowMs = this.#clock.nowMs();
+    if (cached && !needsRefresh(cached, nowMs)) return cached;
+    try {
+      const issued = await this.#request(pod, source);
+      cache.set(key, issued);
+      return issued;
+    } catch (error) {
+      // Fall back to the cached token while it is still valid.
+      if (cached && cached.expiresAtMs > nowMs) return cached;
+      throw error;
+    }
+  }
+
+  async #request(pod: Pod, source: TokenSource): Promise<CachedToken> {
     const { namespace, name, uid } = pod.metadata;
     const account = pod.spec.serviceAccountName || "default";
     const request: TokenRequest = {
@@ -92,8 +96,7 @@ export class TokenManager {
     const issuedAtMs = this.#clock.nowMs();
     const token = response.status?.token ?? "";
     const expiresAtMs = Date.parse(response.status?.expirationTimestamp ?? "") || issuedAtMs + 600_000;
-    this.#cache.set(key, { token, issuedAtMs, expiresAtMs, uid: uid ?? "" });
-    return token;
+    return { token, issuedAtMs, expiresAtMs, uid: uid ?? "" };
   }
 }
 

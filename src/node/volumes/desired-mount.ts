@@ -23,6 +23,8 @@ export interface DesiredMount {
   isReady: boolean;
   /** The monotonic time at which the volume must be republished. */
   republishAtMs?: number;
+  /** The monotonic time at which the last successful republishing began. */
+  republishedAtMs?: number;
 }
 
 export function uidOf({ pod }: DesiredMount): string {

@@ -103,6 +103,15 @@ export class MountedVolume {
     return Math.min(...[...this.desiredMounts.values()].map((desired) => this.#dueInMs(desired)));
   }
 
+  /** Makes the next `reconcile` republish the pod's mount. Returns false if the driver needs no call after `sinceMs`. */
+  requestRepublish(uid: string, sinceMs: number): boolean {
+    const desired = this.desiredMounts.get(uid);
+    if (!this.record.users[uid]?.isRepublished || (desired?.republishedAtMs ?? -Infinity) >= sinceMs)
+      return false;
+    if (desired) desired.republishAtMs = sinceMs;
+    return true;
+  }
+
   #dueInMs({ isReady, spec, republishAtMs = Infinity }: DesiredMount): number {
     if (!isReady) return attachmentPollIntervalMs;
     const pollMs = this.plugin.expand && spec.persistent ? pvcPollIntervalMs : Infinity;
@@ -197,6 +206,7 @@ export class MountedVolume {
     const nowMs = this.#context.clock.monotonicMs();
     if (nowMs < (desired.republishAtMs ?? Infinity)) return;
     await this.#runStep(desired, "publish", () => this.plugin.publish(this.#buildRequest(desired)));
+    desired.republishedAtMs = nowMs;
     desired.republishAtMs = nowMs + republishIntervalMs;
   }
 

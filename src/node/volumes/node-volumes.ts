@@ -110,6 +110,12 @@ export class NodeVolumes {
     return this.#desiredVolumes.requestMounts(pod);
   }
 
+  republish(uid: string, sinceMs: number): boolean {
+    const outdated = [...this.#volumes].filter(([, volume]) => volume.requestRepublish(uid, sinceMs));
+    for (const [key] of outdated) this.#queue.add(key);
+    return outdated.length === 0;
+  }
+
   list(uid?: string): PodVolume[] {
     return this.#desiredVolumes.list(uid).map(([name, desired]) => {
       const volume = this.#volumes.get(desired.description.uniqueName)!;

@@ -58,6 +58,14 @@ export class PluginVolumes {
     return pluginVolumesOf(pod).length === 0 || (await this.#load()).requestMounts(pod);
   }
 
+  /**
+   * Returns true if each driver with `requiresRepublish` has received the pod's tokens since that monotonic time.
+   * Otherwise the drivers are called in the background.
+   */
+  republish(uid: string, sinceMs: number): boolean {
+    return this.#loaded?.republish(uid, sinceMs) ?? true;
+  }
+
   /** Returns the volumes of one pod, or of all pods. */
   list(uid?: string): PodVolume[] {
     return this.#loaded?.list(uid) ?? [];

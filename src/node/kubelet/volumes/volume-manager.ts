@@ -9,6 +9,7 @@ import type { PodVolume } from "#node/volumes/node-volumes.ts";
 import type { PluginVolumes } from "#node/volumes/on-demand.ts";
 import { needsPlugin, usedVolumesOf } from "#node/volumes/pod-volumes.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
+import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 import type { AgentPaths } from "../paths.ts";
@@ -17,7 +18,7 @@ import { isApiBackedVolume, volumeFiles } from "../plan/volume-files.ts";
 import type { VolumeFiles } from "../plan/volume-files.ts";
 import type { ReferenceCache } from "../references.ts";
 import type { AgentMeter } from "../stats/meter.ts";
-import type { TokenManager } from "../tokens.ts";
+import type { TokenManager, TokenSource } from "../tokens.ts";
 import type { Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
 import { ensureEmptyDir } from "./empty-dir.ts";
@@ -79,6 +80,8 @@ export class VolumeManager {
   #written = new Map<string, Map<string, string>>();
   /** The volumes that need no plugin, by pod UID and volume name. */
   #known = new Map<string, Map<string, KnownVolume>>();
+  /** Serializes the changes to each pod's files, because `writeTokens` runs outside the pod's worker. */
+  #podFiles = new KeyedMutex();
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
@@ -124,6 +127,24 @@ export class VolumeManager {
     return result;
   }
 
+  /** Updates the pod's existing volumes that contain tokens. Tries all of them, and rejects if any has failed. */
+  writeTokens(pod: Pod, podIps: readonly string[]): Promise<void> {
+    const { uid = "" } = pod.metadata;
+    return this.#podFiles.runExclusive(uid, async () => {
+      const writes = usedVolumesOf(pod)
+        .filter(({ projected }) => projected?.sources?.some((each) => each.serviceAccountToken))
+        .map(async (volume) => {
+          const directory = this.#apiBackedDirectory(pod, volume);
+          if (!(await hasFiles(directory))) return;
+          // Until the first `prepare`, the ConfigMaps and Secrets of an adopted pod would appear to be absent.
+          if (!this.#known.has(uid)) throw new VolumeError(volume.name, "the pod is not synced yet");
+          await this.#writeFiles(pod, volume, podIps, directory);
+        });
+      await Promise.allSettled(writes);
+      await Promise.all(writes);
+    });
+  }
+
   /** Returns the supplemental groups that the pod's PersistentVolumes require. */
   groupsOf(pod: Pod): number[] {
     return this.plugins.list(pod.metadata.uid).flatMap(({ group }) => group ?? []);
@@ -136,8 +157,10 @@ export class VolumeManager {
   /** Removes all of the pod's data except its logs. hostPath directories are not touched. */
   async remove(uid: string): Promise<void> {
     const { paths } = this.#options;
-    this.#written.delete(uid);
-    this.#known.delete(uid);
+    await this.#podFiles.runExclusive(uid, async () => {
+      this.#written.delete(uid);
+      this.#known.delete(uid);
+    });
     // Remove Secrets and emptyDirs first, so that they do not wait for a driver.
     for (const directory of [paths.subPaths(uid), paths.podMemory(uid), paths.volume(uid, "empty-dir", "")])
       await removeWithMounts(directory);
@@ -170,7 +193,7 @@ export class VolumeManager {
     if (volume.image) return this.images.path(uid, volume.name);
     if (volume.hostPath) return ensureHostPath(volume.hostPath.path, volume.hostPath.type);
     const directory = this.#apiBackedDirectory(pod, volume);
-    await this.#writeFiles(pod, volume, podIps, directory);
+    await this.#podFiles.runExclusive(uid, () => this.#writeFiles(pod, volume, podIps, directory));
     return directory;
   }
 
@@ -184,15 +207,16 @@ export class VolumeManager {
   async #writeFiles(pod: Pod, volume: Volume, podIps: readonly string[], directory: string): Promise<void> {
     const { references, tokens, node } = this.#options;
     const namespace = pod.metadata.namespace ?? "";
-    for (const source of volume.projected?.sources ?? [])
-      if (source.serviceAccountToken) await tokens.get(pod, source.serviceAccountToken);
+    const issued = new Map<TokenSource, string>();
+    for (const { serviceAccountToken: source } of volume.projected?.sources ?? [])
+      if (source) issued.set(source, await tokens.get(pod, source));
     const files = volumeFiles(volume, {
       pod,
       podIps,
       node: node(),
       configMap: (name) => references.configMap(namespace, name),
       secret: (name) => references.secret(namespace, name),
-      token: (source) => tokens.cached(pod, source) ?? "",
+      token: (source) => issued.get(source)!,
     });
     const written = this.#written.getOrInsert(pod.metadata.uid ?? "", new Map());
     const digest = digestOf(files);
