@@ -41,7 +41,7 @@ export async function createAdminKubeconfig(authority: KeyAndCertificate, url: s
 export function credentialsOf(kubeconfig: string): Credentials {
   const { server, transport } = readKubeconfig(kubeconfig);
   const { ca, cert, key } = transport;
-  if (ca === undefined || cert === undefined || key === undefined || typeof cert === "function")
+  if (ca === undefined || cert === undefined || key === undefined)
     throw new Error(`${kubeconfig} has no client certificate`);
   const text = (part: string | Uint8Array): string => Buffer.from(part).toString();
   return { url: server, ca: text(ca), cert: text(cert), key: text(key as string) };

@@ -115,9 +115,9 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
   if (mesh) process.on(renewalSignal, () => mesh.rotate());
   if (identity.role === "worker") {
     const { startWorker } = await import("./roles/worker.ts");
-    return startWorker({ ...node, lifecycle: lifecycle.group("worker") });
+    return startWorker({ ...node, lifecycle: lifecycle.group("worker") }, mesh);
   }
-  if (identity.role === "witness") return (await import("./roles/witness.ts")).startWitness(node);
+  if (identity.role === "witness") return (await import("./roles/witness.ts")).startWitness(node, mesh);
   const { openDatastore } = await import("./components/datastore.ts");
   const { currentPki, opening } = await openDatastore(dataDir, identity, logger, apiOnly);
   const [{ startControlPlane }, replica] = await Promise.all([import("./roles/control-plane.ts"), opening]);

@@ -56,6 +56,7 @@ function setUp(reachability: Record<string, Reachability>) {
       open.push(...endpoints);
       return {
         handler: remote.handler,
+        reconnect: async () => undefined,
         current: () => open[0],
         close: () => Promise.resolve(void open.splice(0)),
       };

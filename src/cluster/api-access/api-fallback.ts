@@ -54,6 +54,11 @@ export class ApiFallback {
     };
   }
 
+  /** See `HttpsTransport.reconnect`. */
+  async reconnect(): Promise<void> {
+    await this.#remote?.reconnect();
+  }
+
   async close(): Promise<void> {
     this.#subscriptions.dispose();
     await this.#remote?.close();

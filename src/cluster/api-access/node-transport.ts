@@ -1,36 +1,33 @@
 /** Connects a node to the API servers of other nodes, using the kubelet's client certificate. */
-import { buffer } from "node:stream/consumers";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import type { HttpsTransport, HttpsTransportOptions } from "#kube/client/https-transport.ts";
-import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
-import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 
-/** `kubeletKeyPair` is called for each new connection, so that a renewed certificate is picked up. */
+/** `credentials` is called for each new connection. */
 export function nodeTransport(
-  options: Pick<HttpsTransportOptions, "endpoints" | "machines" | "ca">,
-  kubeletKeyPair: () => KeyAndCertificate,
+  options: Pick<HttpsTransportOptions, "endpoints" | "machines">,
+  credentials: () => TlsCredentials,
 ): HttpsTransport {
   return httpsTransport({
     ...options,
     // Every node may read this object, and only a server that can reach a quorum returns it.
     probePath: "/api/v1/namespaces/default/services/kubernetes",
-    cert: () => kubeletKeyPair().certificate,
-    key: () => kubeletKeyPair().key,
+    credentials,
     serverName: "kubernetes",
   });
 }
 
-/** `revoked` resolves when a response through `handler` reports that the node's certificate is revoked. */
-export function detectRevocation(api: HttpHandler): { handler: HttpHandler; revoked: Promise<void> } {
-  const { promise: revoked, resolve } = Promise.withResolvers<void>();
-  const handler: HttpHandler = async (request) => {
-    const response = await api(request);
-    if (response.status !== 401) return response;
-    const body = response.body instanceof Uint8Array ? response.body : await buffer(response.body);
-    // The cause is spelled the same in every encoding of a Status.
-    if (Buffer.from(body).includes(revokedNodeCause)) resolve();
-    return { ...response, body };
+/** Calls `onRejected` for each request that is not authenticated or gets no response. Outdated keys cause both. */
+export function detectRejection(api: HttpHandler, onRejected: () => void): HttpHandler {
+  return async (request) => {
+    try {
+      const response = await api(request);
+      if (response.status === 401) onRejected();
+      return response;
+    } catch (error) {
+      if (!request.signal.aborted) onRejected();
+      throw error;
+    }
   };
-  return { handler, revoked };
 }

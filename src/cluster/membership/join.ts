@@ -14,7 +14,7 @@ import { postToCluster } from "./join-client.ts";
 import type { NodeTaint } from "#cluster/state/node-taints.ts";
 import { createAuthorities } from "#cluster/pki/authorities.ts";
 import { writeAuthorities } from "#cluster/pki/key-state.ts";
-import { writeWitnessPki, writeWorkerPki } from "#cluster/pki/pki.ts";
+import { writeJoinedKeys } from "#cluster/pki/issued-keys.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { validate } from "#lib/base/validate.ts";
 import { joinResponseSchema } from "./join-messages.ts";
@@ -111,14 +111,16 @@ export async function joinVerifiedCluster(
   if (admission.controlPlane !== undefined)
     writeAuthorities(node.dataDir, admission.controlPlane.authorities);
   if (admission.worker !== undefined && csr !== undefined)
-    writeWorkerPki(node.dataDir, {
-      authorityCertificate: admission.worker.authorityCertificate,
-      agent: { key: csr.key, certificate: admission.worker.agentCertificate },
+    writeJoinedKeys(node.dataDir, "worker", {
+      ca: admission.worker.authorityCertificate,
+      cert: admission.worker.agentCertificate,
+      key: csr.key,
     });
   if (admission.witness !== undefined && csr !== undefined)
-    writeWitnessPki(node.dataDir, {
-      peerAuthorityCertificate: admission.witness.peerAuthorityCertificate,
-      peer: { key: csr.key, certificate: admission.witness.peerCertificate },
+    writeJoinedKeys(node.dataDir, "witness", {
+      ca: admission.witness.peerAuthorityCertificate,
+      cert: admission.witness.peerCertificate,
+      key: csr.key,
     });
   writeIdentity(node.dataDir, identity);
   return identity;

@@ -4,6 +4,7 @@ import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Member } from "./admission.ts";
 import { createManagement } from "./management.ts";
+import type { ManagementOptions } from "./management.ts";
 import type { NodeTaint } from "#cluster/state/node-taints.ts";
 import { createAuthorities } from "#cluster/pki/authorities.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
@@ -23,7 +24,7 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
     taints: [] as NodeTaint[],
   };
   const backend = new MemoryBackend();
-  const handler = createManagement({
+  const options: ManagementOptions = {
     backend,
     authorities,
     settings,
@@ -71,7 +72,8 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
         return Promise.resolve();
       },
     },
-  });
+  };
+  const handler = createManagement(options);
   async function call<T>(
     method: string,
     path: string,
@@ -109,7 +111,7 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
       version: "1",
     };
   }
-  return { call, createJoinRequest, handler, state, members, authorities, backend };
+  return { call, createJoinRequest, handler, state, members, authorities, backend, options };
 }
 
 interface Cluster {
@@ -117,6 +119,7 @@ interface Cluster {
   createJoinRequest(role?: string): Promise<JoinRequest>;
   state: { nowMs: number; failAdd: boolean; hasQuorum: boolean; voters: number; taints: NodeTaint[] };
   handler: HttpHandler;
+  options: ManagementOptions;
   backend: MemoryBackend;
   members: Member[];
   authorities: Awaited<ReturnType<typeof createAuthorities>>;

@@ -1,14 +1,18 @@
 /**
  * Signs the kubelet ("agent") certificates of workers. A worker has no CA key. It receives its first certificate when
- * it joins, and authenticates with that certificate to any control-plane node to renew it.
+ * it joins, and the later ones when it checks in (`../rotation/check-in`).
  */
 import { isIP } from "node:net";
 import * as v from "valibot";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpUser } from "#lib/base/http.ts";
+import { readStored } from "#cluster/state/stored-json.ts";
+import { generationOf } from "./authorities.ts";
+import type { Authorities } from "./authorities.ts";
+import { credentialPrefix, credentialSchema, holderOf } from "./node-credentials.ts";
 import { signRequest } from "./certificates.ts";
 import { leafDays } from "./pki.ts";
-import type { KeyAndCertificate } from "./signing.ts";
+import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 import type { HostDirectory, HostSources } from "#cluster/state/reserved-hosts.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";
 
@@ -18,14 +22,14 @@ export const agentCertificateRequestSchema = v.object({
   /** A PKCS#10 request (PEM), signed with the kubelet's key. */
   certificateRequest: v.string(),
 });
-export type AgentCertificateRequest = v.InferOutput<typeof agentCertificateRequestSchema>;
+type AgentCertificateRequest = v.InferOutput<typeof agentCertificateRequestSchema>;
 
 export interface AgentCertificateResponse {
   agentCertificate: string;
 }
 
 export interface AgentRenewalOptions extends HostSources {
-  authorities: { cluster: KeyAndCertificate };
+  authorities: Authorities;
   nodes: HostDirectory & { exists(name: string): Promise<boolean> };
   nowMs(): number;
 }
@@ -37,21 +41,20 @@ export async function signAgentCertificate(
   { hosts, certificateRequest }: { hosts: string[]; certificateRequest: string },
   nowMs: number,
 ): Promise<string> {
-  return signRequest(
-    authority,
-    certificateRequest,
-    {
-      commonName: `system:node:${name}`,
-      organizations: ["system:nodes"],
-      hosts,
-      usages: ["server", "client"],
-      validDays: leafDays,
-    },
-    nowMs,
-  );
+  return signRequest(authority, certificateRequest, agentCertificateOf(name, hosts), nowMs);
 }
 
-/** Renews the calling node's own certificate. Rejects the request if the node was removed. */
+export function agentCertificateOf(name: string, hosts: string[]): CertificateRequest {
+  return {
+    commonName: `system:node:${name}`,
+    organizations: ["system:nodes"],
+    hosts,
+    usages: ["server", "client"],
+    validDays: leafDays,
+  };
+}
+
+/** Renews the certificate of a calling worker that runs 0.3.0 or earlier. Rejects the request if the node was removed. */
 export async function renewAgentCertificate(
   options: AgentRenewalOptions,
   user: HttpUser | undefined,
@@ -65,12 +68,18 @@ export async function renewAgentCertificate(
   if (isIP(request.address) === 0)
     throw new StatusError("BadRequest", "the certificate request has no valid node address");
   const signingRequest = { ...request, hosts: await allowedWorkerHosts(options, name, request.address) };
-  return {
-    agentCertificate: await signAgentCertificate(
-      options.authorities.cluster,
-      name,
-      signingRequest,
-      options.nowMs(),
-    ),
-  };
+  const { authorities, backend } = options;
+  const agentCertificate = await signAgentCertificate(
+    authorities.cluster,
+    name,
+    signingRequest,
+    options.nowMs(),
+  );
+  // The CA that authenticated this request may have been retired since.
+  if (generationOf(authorities) > 1) {
+    const record = await readStored(backend, credentialPrefix + name, credentialSchema);
+    if (record?.keyHash !== holderOf(agentCertificate).keyHash)
+      throw new StatusError("Forbidden", `the request is not for the registered key of node "${name}"`);
+  }
+  return { agentCertificate };
 }

@@ -25,6 +25,8 @@ export const issueCertificate = inSigningProcess("issue");
  * the requester holds the key.
  */
 export const signRequest = inSigningProcess("signRequest");
+/** Certifies a public key. The caller has authenticated the requester. */
+export const signPublicKey = inSigningProcess("signPublicKey");
 /** Reports whether a PKCS#10 request was signed with a certificate's key. Throws BadRequest if it is malformed. */
 export const holdsKeyOf = inSigningProcess("holdsKeyOf");
 /** Generates a key and a PKCS#10 request for it. */

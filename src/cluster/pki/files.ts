@@ -2,7 +2,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import { FatalError } from "#lib/base/errors.ts";
-import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
+import { readIfExists } from "#lib/host/files.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 
 /** Advice for a missing or corrupt key file. */
@@ -12,11 +12,6 @@ const recoveryAdvice =
 
 export function pkiPath(dataDir: string, file: string): string {
   return join(dataDir, "pki", file);
-}
-
-export function writeKeyPair(dataDir: string, name: string, pair: KeyAndCertificate): void {
-  writeFileAtomicSync(pkiPath(dataDir, `${name}.key`), pair.key);
-  writeFileAtomicSync(pkiPath(dataDir, `${name}.crt`), pair.certificate);
 }
 
 export function readKeyPair(dataDir: string, name: string): KeyAndCertificate {

@@ -1,9 +1,10 @@
 /**
  * Records which certificate may use a node name. A join binds the name to the joining host, and a removal clears the
- * binding. A name without a record accepts every certificate that the CA issued for it. The first node, nodes that
- * joined through 0.1.0 or 0.2.0, and upstream kubelets have no record.
+ * binding. A name without a record accepts every certificate that the CA issued for it. The first node and upstream
+ * kubelets have no record. Nor has a node that joined through 0.1.0 or 0.2.0, until it checks in as a worker or witness.
  */
 import { hash, X509Certificate } from "node:crypto";
+import type { KeyObject } from "node:crypto";
 import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
@@ -13,11 +14,11 @@ import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
 
 export const credentialPrefix = "/trivet/node-credentials/";
 
+export const credentialSchema = v.object({ keyHash: v.optional(v.string()), sinceMs: v.number() });
+export type NodeCredential = v.InferOutput<typeof credentialSchema>;
+
 interface Holder {
-  /**
-   * SHA-256 of the public key. Workers and witnesses (datastore-only nodes) keep their key when they renew, in every
-   * release.
-   */
+  /** SHA-256 of the public key of a worker or witness (a datastore-only node). */
   keyHash?: string;
   /**
    * Control-plane nodes change their key without a quorum, so their certificates contain their datastore member ID
@@ -83,16 +84,29 @@ export function acceptsCertificate(record: unknown, certificate: X509Certificate
   const { keyHash, memberGroup } = identify(certificate);
   if (keyHash === record["keyHash"]) return true;
   if (memberGroup !== undefined && memberGroup === record["memberGroup"]) return true;
-  // An upstream kubelet does not join: it gets single-purpose certificates from the Certificates API.
-  const usages = (certificate.keyUsage as string[] | undefined) ?? [];
-  if (serverAndClientUsages.every((usage) => usages.includes(usage))) return false;
+  // A renewed certificate lists the node's former keys, because the record can be older than the node's key.
+  if (isJoinedCertificate(certificate))
+    return (
+      typeof record["keyHash"] === "string" &&
+      certificate.subject.split("\n").includes(`OU=${record["keyHash"]}`)
+    );
   return certificate.validFromDate.getTime() + backdatingMs > Number(record["sinceMs"]);
+}
+
+/** An upstream kubelet does not join: it gets single-purpose certificates from the Certificates API. */
+export function isJoinedCertificate(certificate: X509Certificate): boolean {
+  const usages = (certificate.keyUsage as string[] | undefined) ?? [];
+  return serverAndClientUsages.every((usage) => usages.includes(usage));
+}
+
+export function keyHashOf(publicKey: KeyObject): string {
+  return hash("sha256", publicKey.export({ format: "der", type: "spki" }));
 }
 
 function identify({ publicKey, subject }: X509Certificate): Holder {
   const group = subject.split("\n").find((line) => line.startsWith(`O=${memberGroupPrefix}`));
   return {
-    keyHash: hash("sha256", publicKey.export({ format: "der", type: "spki" })),
+    keyHash: keyHashOf(publicKey),
     ...(group !== undefined && { memberGroup: group.slice("O=".length) }),
   };
 }

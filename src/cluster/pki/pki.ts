@@ -3,7 +3,7 @@
  * its own leaf certificates. It reissues them when they are about to expire or its addresses change. A worker holds
  * only the CA certificate and its own key pair.
  */
-import { isValidPem, mustRead, pkiPath, readKeyPair, requireValidFiles, writeKeyPair } from "./files.ts";
+import { isValidPem, mustRead, pkiPath, readKeyPair, requireValidFiles } from "./files.ts";
 import { readTrust, writePemFiles } from "./key-state.ts";
 import type { Trust } from "./trust.ts";
 import { nthAddressInCidr, familiesIn } from "#kube/kinds/ip-families.ts";
@@ -120,39 +120,6 @@ export async function ensureLeaf(
   writeFileAtomicSync(`${path}.key`, issued.key);
   writeFileAtomicSync(`${path}.crt`, issued.certificate);
   return issued;
-}
-
-/** A worker's kubelet certificate and the cluster CA certificate. */
-export interface WorkerPki {
-  authorityCertificate: string;
-  agent: KeyAndCertificate;
-}
-
-export function writeWorkerPki(dataDir: string, pki: WorkerPki): void {
-  writeFileAtomicSync(pkiPath(dataDir, "ca.crt"), pki.authorityCertificate);
-  writeKeyPair(dataDir, "agent", pki.agent);
-}
-
-export function readWorkerPki(dataDir: string): WorkerPki {
-  return { authorityCertificate: mustRead(pkiPath(dataDir, "ca.crt")), agent: readKeyPair(dataDir, "agent") };
-}
-
-/** The peer certificate and peer CA certificate of a witness, a node that runs only a datastore replica. */
-export interface WitnessPki {
-  peerAuthorityCertificate: string;
-  peer: KeyAndCertificate;
-}
-
-export function writeWitnessPki(dataDir: string, pki: WitnessPki): void {
-  writeFileAtomicSync(pkiPath(dataDir, "peer-ca.crt"), pki.peerAuthorityCertificate);
-  writeKeyPair(dataDir, "peer", pki.peer);
-}
-
-export function readWitnessPki(dataDir: string): WitnessPki {
-  return {
-    peerAuthorityCertificate: mustRead(pkiPath(dataDir, "peer-ca.crt")),
-    peer: readKeyPair(dataDir, "peer"),
-  };
 }
 
 /** Reads one of the node's certificates from disk, together with its key and its CA certificate. */

@@ -1,8 +1,6 @@
 /** Tests certificate renewal on a running node, with a fake clock, real keys and real TLS. */
 import assert from "node:assert/strict";
-import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { createServer as createHttpsServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,19 +13,15 @@ import type { Clock, Logger } from "#lib/base/ports.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";
-import { renewAgentCertificate, signAgentCertificate } from "./agent-certificates.ts";
-import { createRequest, daysLeft, expiryWarnings } from "./certificates.ts";
+import { daysLeft, expiryWarnings } from "./certificates.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
 import { ensureNodePki } from "./pki.ts";
-import { renewWitnessCertificate, signWitnessCertificate } from "./witness-certificates.ts";
 import { SimulatedTime } from "#sim/simulated-time.ts";
 import { startNodeEtcdApi } from "#main/components/etcd-api.ts";
 import { scheduleRenewal } from "./renewal-schedule.ts";
 import { apiChain, renewNodeCertificates } from "./renewal.ts";
-import { renewWitnessPki } from "./witness-renewal.ts";
-import { renewWorkerPki } from "./worker-renewal.ts";
 
 const dayMs = 24 * 60 * 60 * 1000;
 const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -122,119 +116,6 @@ test("the etcd API serves its renewed certificate", async (t) => {
   assert.ok(daysLeft(after, startMs + 300 * dayMs) > 360);
 });
 
-test("a worker renews its certificate by authenticating with the current one, and keeps its key", async (t) => {
-  const startMs = Date.now();
-  const { dataDir, identity } = await newNode(t);
-  const {
-    trust: { signer: authorities },
-  } = await ensureNodePki(dataDir, identity, startMs);
-  const { key, request } = await createRequest("system:node:w1");
-  const renewalRequest = { address: "10.0.0.9", certificateRequest: request };
-  const certificate = await signAgentCertificate(
-    authorities.cluster,
-    "w1",
-    { ...renewalRequest, hosts: ["w1", renewalRequest.address] },
-    startMs,
-  );
-  const pki = { authorityCertificate: authorities.cluster.certificate, agent: { key, certificate } };
-  const laterMs = startMs + 300 * dayMs;
-  const removed = { removed: false };
-  const options = {
-    authorities,
-    backend: new MemoryBackend(),
-    settings: defaultSettings,
-    membership: { members: async () => [] },
-    nodes: {
-      exists: async (name: string) => name === "w1" && !removed.removed,
-      hostsExcept: async () => [],
-      serviceRanges: async () => [],
-    },
-    nowMs: () => laterMs,
-  };
-  const api = async ({ path, body }: { path: string; body?: unknown }) => {
-    assert.equal(path, "/trivet/v1/certificates");
-    const response = await renewAgentCertificate(
-      options,
-      { name: "system:node:w1", groups: ["system:nodes", "system:authenticated"] },
-      JSON.parse(new TextDecoder().decode(body as Uint8Array)) as typeof renewalRequest,
-    );
-    return { status: 200, headers: {}, body: new TextEncoder().encode(JSON.stringify(response)) };
-  };
-  const worker = { name: "w1", address: "10.0.0.9" };
-  assert.equal(await renewWorkerPki(pki, worker, api, startMs + dayMs), undefined);
-  const moved = await renewWorkerPki(pki, { ...worker, address: "10.0.0.10" }, api, startMs + dayMs);
-  assert.ok(moved && new X509Certificate(moved.agent.certificate).checkIP("10.0.0.10"));
-  const next = await renewWorkerPki(pki, worker, api, laterMs);
-  assert.equal(next?.agent.key, key);
-  assert.ok(daysLeft(next.agent.certificate, laterMs) > 360);
-  removed.removed = true;
-  await assert.rejects(renewWorkerPki(pki, worker, api, laterMs), /node "w1" is no longer in this cluster/);
-  const admin = { name: "kubernetes-admin", groups: ["system:masters"] };
-  await assert.rejects(renewAgentCertificate(options, admin, renewalRequest), /only a node/);
-});
-
-test("a witness renews its certificate on any control-plane node, and other callers are rejected", async (t) => {
-  const startMs = Date.now();
-  const laterMs = startMs + 300 * dayMs;
-  const { dataDir, identity } = await newNode(t);
-  const node = await ensureNodePki(dataDir, identity, startMs);
-  const { peer } = node.trust.signer;
-  const witness = { name: "w1", address: "10.0.0.9" };
-  const { key, request } = await createRequest(witness.name);
-  const renewalRequest = { address: witness.address, certificateRequest: request };
-  const certificate = await signWitnessCertificate(peer, witness.name, renewalRequest, startMs);
-  const pki = { peerAuthorityCertificate: peer.certificate, peer: { key, certificate } };
-  const members = [{ name: "w1" }];
-  const options = {
-    backend: new MemoryBackend(),
-    authorities: node.trust.signer,
-    membership: { members: async () => members },
-    nowMs: () => laterMs,
-  };
-  const server = createHttpsServer(
-    { cert: apiChain(node), key: node.apiServer.key },
-    (incoming, response) => {
-      assert.equal(incoming.url, "/trivet/v1/certificates/witness");
-      incoming.on("data", (body: Buffer) => {
-        renewWitnessCertificate(
-          options,
-          JSON.parse(body.toString()) as Parameters<typeof renewWitnessCertificate>[1],
-        ).then(
-          (value) => response.end(JSON.stringify(value)),
-          (error: Error) => response.writeHead(403).end(error.message),
-        );
-      });
-    },
-  );
-  await new Promise<void>((resolve) => {
-    server.listen(0, "127.0.0.1", resolve);
-  });
-  t.after(() => server.close());
-  const unreachable = `127.0.0.1:${await freePort()}`;
-  const endpoints = [unreachable, `127.0.0.1:${(server.address() as AddressInfo).port}`];
-  assert.equal(await renewWitnessPki(pki, witness, endpoints, silentLogger, startMs + dayMs), undefined);
-  const next = await renewWitnessPki(pki, witness, endpoints, silentLogger, laterMs);
-  assert.equal(next?.peer.key, key);
-  assert.ok(daysLeft(next.peer.certificate, laterMs) > 360);
-
-  const impostor = await createRequest("w1");
-  const stolen = { address: "10.0.0.9", certificate, certificateRequest: impostor.request };
-  await assert.rejects(renewWitnessCertificate(options, stolen), /not signed by the key/);
-  const foreign = { ...renewalRequest, certificate: node.agent.certificate };
-  await assert.rejects(renewWitnessCertificate(options, foreign), /not issued by this cluster's peer CA/);
-  const late = { ...options, nowMs: () => startMs + 400 * dayMs };
-  await assert.rejects(
-    renewWitnessCertificate(late, { ...renewalRequest, certificate }),
-    /expired at .* join it again/,
-  );
-  members.pop();
-  await assert.rejects(renewWitnessPki(pki, witness, endpoints, silentLogger, laterMs), /none of 2/);
-  await assert.rejects(
-    renewWitnessCertificate(options, { ...renewalRequest, certificate }),
-    /node "w1" is no longer/,
-  );
-});
-
 test("warns a year before a CA expires", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t);
@@ -249,7 +130,7 @@ test("warns a year before a CA expires", async (t) => {
   assert.deepEqual(expiryWarnings(expiring, startMs + 3_651 * dayMs), ["the authority has expired; do this"]);
 });
 
-test("checks certificates daily, even after a failure, and renews them on request", async () => {
+test("checks certificates daily, even after a failure", async () => {
   const time = new SimulatedTime();
   const clock: Clock = {
     nowMs: () => time.nowMs,
@@ -257,12 +138,11 @@ test("checks certificates daily, even after a failure, and renews them on reques
     setTimer: (delayMs, callback) => time.after(delayMs, callback),
   };
   const checks: number[] = [];
-  const forced: number[] = [];
   const schedule = scheduleRenewal({
     clock,
     logger: silentLogger,
-    renew: async (nowMs, force) => {
-      (force ? forced : checks).push(nowMs / dayMs);
+    renew: async (nowMs) => {
+      checks.push(nowMs / dayMs);
       if (checks.length === 2) throw new Error("the datastore has no leader");
       return [];
     },
@@ -271,42 +151,9 @@ test("checks certificates daily, even after a failure, and renews them on reques
     await new Promise(setImmediate);
     time.step(day * dayMs);
   }
-  time.step(3.5 * dayMs);
-  schedule.renewNow();
-  await new Promise(setImmediate);
-  time.step(4 * dayMs);
-  await new Promise(setImmediate);
-  assert.deepEqual([checks, forced], [[0, 1, 2, 3], [3.5]], "the next check is a day later");
-  time.step(4.5 * dayMs);
   await schedule.close();
   time.step(10 * dayMs);
-  assert.deepEqual(checks, [0, 1, 2, 3, 4.5]);
-});
-
-test("a forced renewal is retried within seconds, a limited number of times", async () => {
-  const time = new SimulatedTime();
-  const clock: Clock = {
-    nowMs: () => time.nowMs,
-    monotonicMs: () => time.nowMs,
-    setTimer: (delayMs, callback) => time.after(delayMs, callback),
-  };
-  const attempts: number[] = [];
-  const schedule = scheduleRenewal({
-    clock,
-    logger: silentLogger,
-    renew: async (nowMs, force) => {
-      if (!force) return [];
-      attempts.push(nowMs / 1000);
-      throw new Error("the datastore has no leader");
-    },
-  });
-  schedule.renewNow();
-  for (let second = 1; second <= 60; second++) {
-    await new Promise(setImmediate);
-    time.step(second * 1000);
-  }
-  await schedule.close();
-  assert.deepEqual(attempts, [0, 2, 4, 6, 8, 10, 12, 14, 16, 18, 20]);
+  assert.deepEqual(checks, [0, 1, 2, 3]);
 });
 
 async function newNode(

@@ -73,6 +73,6 @@ export function peerTls(pki: NodePki): { ca: string; cert: string; key: string }
   return { ca: pki.trust.bundles.peer, cert: pki.peer.certificate, key: pki.peer.key };
 }
 
-export function clusterTls(pki: NodePki, leaf: "apiServer" | "apiClient") {
+export function clusterTls(pki: NodePki, leaf: "apiServer" | "apiClient" | "agent") {
   return { ca: pki.trust.bundles.cluster, cert: pki[leaf].certificate, key: pki[leaf].key };
 }

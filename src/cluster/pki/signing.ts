@@ -91,6 +91,16 @@ export async function signRequest(
   return sign(authority, await parsed.publicKey.export(), request, nowMs);
 }
 
+/** Certifies a public key (PEM). The caller has authenticated the requester. */
+export async function signPublicKey(
+  authority: KeyAndCertificate,
+  publicKeyPem: string,
+  request: CertificateRequest,
+  nowMs: number,
+): Promise<string> {
+  return sign(authority, await new x509.PublicKey(publicKeyPem).export(), request, nowMs);
+}
+
 /** Reports whether the request (PEM) was signed with the certificate's key. Throws BadRequest if it is malformed. */
 export async function holdsKeyOf(requestPem: string, certificatePem: string): Promise<boolean> {
   const parsed = parseRequest(requestPem);
@@ -222,9 +232,10 @@ async function sign(
     usage === "server" ? x509.ExtendedKeyUsage.serverAuth : x509.ExtendedKeyUsage.clientAuth,
   );
   const organizations = (request.organizations ?? []).map((O) => ({ O: [O] }));
+  const units = (request.units ?? []).map((OU) => ({ OU: [OU] }));
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: randomBytes(16).toString("hex"),
-    subject: [...organizations, { CN: [request.commonName] }],
+    subject: [...organizations, ...units, { CN: [request.commonName] }],
     issuer: issuer.subject,
     // Start with the CA's validity. Otherwise, if this node's clock is ahead, other nodes would reject the certificate.
     notBefore: issuer.notBefore,
@@ -291,6 +302,8 @@ export interface KeyAndCertificate {
 export interface CertificateRequest {
   commonName: string;
   organizations?: readonly string[];
+  /** The subject's organizational units. */
+  units?: readonly string[];
   /** The DNS and IP SANs. Empty for a client certificate. */
   hosts: readonly string[];
   usages: readonly ("server" | "client")[];

@@ -1,7 +1,7 @@
 /**
  * Signs the Raft peer certificates of witnesses, which are nodes that run only a datastore replica to complete a
- * quorum. A witness has no CA key and no API credentials. To renew, it sends its current certificate, and proves that
- * it holds the key by signing the request with it.
+ * quorum. A witness has no CA key and no API credentials. It receives its first certificate when it joins, and the later
+ * ones when it checks in (`../rotation/check-in`).
  */
 import { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
@@ -11,7 +11,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { holdsKeyOf, signRequest } from "./certificates.ts";
 import { requireUnrevoked } from "./node-credentials.ts";
 import { leafDays } from "./pki.ts";
-import type { KeyAndCertificate } from "./signing.ts";
+import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 
 export const witnessCertificateRequestSchema = v.object({
   /** IP address of the witness. */
@@ -21,7 +21,7 @@ export const witnessCertificateRequestSchema = v.object({
   /** The witness's current certificate (PEM). */
   certificate: v.string(),
 });
-export type WitnessCertificateRequest = v.InferOutput<typeof witnessCertificateRequestSchema>;
+type WitnessCertificateRequest = v.InferOutput<typeof witnessCertificateRequestSchema>;
 
 export interface WitnessCertificateResponse {
   peerCertificate: string;
@@ -41,23 +41,21 @@ export async function signWitnessCertificate(
   { address, certificateRequest }: Pick<WitnessCertificateRequest, "address" | "certificateRequest">,
   nowMs: number,
 ): Promise<string> {
-  return signRequest(
-    authority,
-    certificateRequest,
-    {
-      commonName: name,
-      organizations: [],
-      hosts: [name, address, "trivet-replica"],
-      usages: ["server", "client"],
-      validDays: leafDays,
-    },
-    nowMs,
-  );
+  return signRequest(authority, certificateRequest, witnessCertificateOf(name, address), nowMs);
+}
+
+export function witnessCertificateOf(name: string, address: string): CertificateRequest {
+  return {
+    commonName: name,
+    hosts: [name, address, "trivet-replica"],
+    usages: ["server", "client"],
+    validDays: leafDays,
+  };
 }
 
 /**
- * Renews the certificate in the request, if it is still valid and its node is still a member. The route needs no other
- * authentication.
+ * Renews the certificate of a witness that runs 0.3.0 or earlier, with the CA that issued it, if it is still valid and
+ * its node is still a member. The route needs no other authentication.
  */
 export async function renewWitnessCertificate(
   options: WitnessRenewalOptions,

@@ -44,8 +44,11 @@ export function readRotation(backend: Backend): Promise<Rotation | undefined> {
   return readStored(backend, rotationKey, rotationSchema);
 }
 
-export async function readReports(backend: Backend): Promise<Map<string, NodeReport | undefined>> {
-  const { kvs } = await backend.range({ key: reportPrefix, end: prefixEnd(reportPrefix) });
+export async function readReports(
+  backend: Backend,
+  { serializable = false } = {},
+): Promise<Map<string, NodeReport | undefined>> {
+  const { kvs } = await backend.range({ key: reportPrefix, end: prefixEnd(reportPrefix), serializable });
   return new Map(kvs.map((kv) => [kv.key.slice(reportPrefix.length), tryParseJson(reportSchema, kv.value)]));
 }
 

@@ -18,6 +18,8 @@ test("certificates tolerate a clock that is set back, and a clock outside their 
   assert.match(certificateTimeProblem(dataDir, 0) ?? "", /clock says 1970.*ca\.crt is not yet valid/);
   assert.match(afterDays(400), /clock says.*api-server\.crt expired.*"trivet restart"/);
   assert.match(afterDays(9000), /clock says.*ca\.crt expired/);
+  rmSync(join(dataDir, "pki/ca.key"));
+  assert.match(afterDays(400), /expired.*replaces it as soon as it reaches a control-plane node/);
 });
 
 test("reports a clock offset from the cluster with its direction", () => {

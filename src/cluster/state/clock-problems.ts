@@ -24,10 +24,11 @@ export function certificateTimeProblem(dataDir: string, nowMs: number): string |
     if (nowMs < validFromDate.getTime())
       return `${clock}, so the certificate ${file} is not yet valid; ${clockAdvice} or, if the clock was ahead when the cluster was created, wait until ${validFromDate.toISOString()}`;
     if (nowMs <= validToDate.getTime()) continue;
-    const renewal = canSign
-      ? 'run "trivet restart" to renew the certificate'
-      : 'run "trivet reset --keep-volumes" and join again';
-    return `${clock}, and the certificate ${file} expired at ${validToDate.toISOString()}; ${clockAdvice} or, if the clock is right, ${ca ? "create a new cluster" : renewal}`;
+    const ownRemedy = ca ? "create a new cluster" : 'run "trivet restart" to renew the certificate';
+    const remedy = canSign
+      ? ownRemedy
+      : "the running node replaces it as soon as it reaches a control-plane node";
+    return `${clock}, and the certificate ${file} expired at ${validToDate.toISOString()}; ${clockAdvice} or, if the clock is right, ${remedy}`;
   }
   return undefined;
 }

@@ -3,23 +3,26 @@ import type * as http2 from "node:http2";
 import { connect as connectTcp, isIP } from "node:net";
 import type { Socket } from "node:net";
 import { connectHttp2 } from "#lib/http/builtin.ts";
+import { waitUntil } from "#lib/async/wait.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { stripBrackets } from "#lib/base/host-port.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import { connectVerified } from "#lib/tls/connect.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 
 /** Error codes of RFC 9113, section 7. */
 const refusedStream = 7;
 const cancelled = 8;
+const drainTimeoutMs = 5000;
 
 export interface SessionOptions {
   /** The CA bundle in PEM format. Defaults to the system's root certificates. */
   ca?: string | Uint8Array;
-  /**
-   * The client certificate and key in PEM format. Pass functions if they are rotated: each new connection calls them.
-   */
-  cert?: string | Uint8Array | (() => string);
-  key?: string | Uint8Array | (() => string);
+  /** The client certificate and key in PEM format. */
+  cert?: string | Uint8Array;
+  key?: string | Uint8Array;
+  /** Replaces `ca`, `cert` and `key` if they are rotated. Each new connection calls it. */
+  credentials?: () => TlsCredentials;
   /** A bearer token, or a function that reads a rotated token. */
   token?: string | (() => string);
   /** The name to verify in the server's certificate, if it differs from the endpoint's host. */
@@ -81,12 +84,12 @@ function openSocket({ protocol, hostname, port }: URL, options: SessionOptions):
     ...(options.ca === undefined ? {} : { ca: asPem(options.ca) }),
     ...(options.cert === undefined ? {} : { cert: asPem(options.cert) }),
     ...(options.key === undefined ? {} : { key: asPem(options.key) }),
+    ...options.credentials?.(),
     rejectUnauthorized: options.insecureSkipVerify !== true,
   });
 }
 
-function asPem(source: string | Uint8Array | (() => string)): string | Buffer {
-  const value = typeof source === "function" ? source() : source;
+function asPem(value: string | Uint8Array): string | Buffer {
   return typeof value === "string" ? value : Buffer.from(value);
 }
 
@@ -97,6 +100,7 @@ export class Session {
   readonly #socket: Socket;
   readonly #pingIntervalMs: number;
   #openStreams = 0;
+  #openWatches = 0;
   #pingTimer: ReturnType<typeof setInterval> | undefined;
   #ended = false;
 
@@ -124,6 +128,13 @@ export class Session {
     this.#end();
   }
 
+  /** Refuses new requests, and closes the connection when only watches are left. */
+  async drain(): Promise<void> {
+    this.#end();
+    await waitUntil(() => this.#openStreams === this.#openWatches, { timeoutMs: drainTimeoutMs });
+    this.destroy(new Error("the connection was replaced"));
+  }
+
   request(request: HttpRequest, token: string | undefined): Promise<HttpResponse> {
     if (!this.usable) throw new NotSentError(`${this.endpoint}: the connection is closed`);
     const path = request.query === "" ? request.path : `${request.path}?${request.query}`;
@@ -138,6 +149,8 @@ export class Session {
         { endStream: request.body.length === 0 },
       );
       this.#onStreamOpened();
+      const isWatch = /(^|&)watch=/.test(request.query);
+      if (isWatch) this.#openWatches++;
       let hasResponse = false;
       const onAbort = (): void => stream.close(cancelled);
       request.signal.addEventListener("abort", onAbort, { once: true });
@@ -148,6 +161,7 @@ export class Session {
       stream.on("close", () => {
         request.signal.removeEventListener("abort", onAbort);
         this.#onStreamClosed();
+        if (isWatch) this.#openWatches--;
         if (hasResponse) return;
         const refused = stream.rstCode === refusedStream;
         reject(

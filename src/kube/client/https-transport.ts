@@ -39,6 +39,11 @@ export interface HttpsTransport {
   handler: HttpHandler;
   /** Returns the endpoint in use, for status output. */
   current(): string | undefined;
+  /**
+   * Sends further requests on a new connection, with the current credentials. Resolves when the old connection has
+   * completed its requests and is closed. Its watches fail, and informers resume them.
+   */
+  reconnect(): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -47,6 +52,7 @@ export function httpsTransport(options: HttpsTransportOptions): HttpsTransport {
   return {
     handler: (request) => pool.handle(request),
     current: () => pool.current,
+    reconnect: () => pool.reconnect(),
     close: () => pool.close(),
   };
 }
@@ -83,6 +89,13 @@ class EndpointPool {
         if (!isRetryable || error instanceof StatusError === false) throw error;
       }
     }
+  }
+
+  async reconnect(): Promise<void> {
+    await this.#connecting?.catch(() => undefined);
+    const old = this.#session;
+    this.#session = undefined;
+    await old?.drain();
   }
 
   async close(): Promise<void> {

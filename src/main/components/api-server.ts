@@ -12,6 +12,7 @@ import { checkLastCopies } from "#storage/replication/eviction.ts";
 import { createManagement } from "#cluster/membership/management.ts";
 import { NodeConnections } from "#cluster/pki/node-connections.ts";
 import { clusterTls } from "#cluster/pki/renewal.ts";
+import { checkInPath, createCheckInRoute } from "#cluster/rotation/check-in/route.ts";
 import { createBackupRoute } from "#cluster/recovery/backup.ts";
 import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { createRecoveryRoute } from "#cluster/recovery/recovery.ts";
@@ -57,12 +58,11 @@ export async function startApiServer(
   const encryption = lifecycle.add("encryption", await startNodeEncryption(node, files));
   const settingsWarnings = new SettingsWarnings(() => server.registry);
   const rules = configMapRules(() => cachedSettings(server.registry), identity.settings.clusterDomain);
-  const management = createManagement(
-    managementOptions(node, phase, async () => [
-      ...encryptionWarnings(encryption, server.registry),
-      ...(await settingsWarnings.ofCluster(rules, journalDirectory(dataDir))),
-    ]),
-  );
+  const cluster = managementOptions(node, phase, async () => [
+    ...encryptionWarnings(encryption, server.registry),
+    ...(await settingsWarnings.ofCluster(rules, journalDirectory(dataDir))),
+  ]);
+  const management = createManagement(cluster);
   const audit = await startNodeAudit(dataDir, files, () => server.registry, logger);
   lifecycle.add("audit log", audit.auditor);
   const secrets = backupSecrets(node.currentPki, encryption);
@@ -84,6 +84,7 @@ export async function startApiServer(
     checkEviction: checkLastCopies,
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },
+      { prefix: checkInPath, handler: createCheckInRoute(node.currentPki, cluster) },
       { prefix: "/trivet/v1/backup", handler: createBackupRoute(backup) },
       encryptionRoute(encryption),
       { prefix: "/trivet/v1/recovery", handler: createRecoveryRoute(replica) },

@@ -7,7 +7,10 @@ import type { Logger } from "#lib/base/ports.ts";
 import type { ReplicaHandle } from "#datastore/replica/types.ts";
 import { ApiFallback } from "#cluster/api-access/api-fallback.ts";
 import { controlPlaneNodeUser } from "#kube/contracts/node-identity.ts";
-import type { NodeComponents } from "./node.ts";
+import { servedCrossCertificates } from "#cluster/pki/authorities.ts";
+import type { NodePki } from "#cluster/pki/pki.ts";
+import { clusterTls } from "#cluster/pki/renewal.ts";
+import type { KubeletKeys, NodeComponents } from "./node.ts";
 import { nodeTransport } from "#cluster/api-access/node-transport.ts";
 import { asUser } from "./api-server.ts";
 import type { NodeApi } from "./api-server.ts";
@@ -15,11 +18,10 @@ import type { ControlPlaneContext } from "./context.ts";
 
 export async function startLocalNode(node: ControlPlaneContext, api: NodeApi): Promise<NodeComponents> {
   const { identity, machines: reachability, logger, currentPki: certificates, replica } = node;
-  const ca = certificates.pki.trust.bundles.cluster;
   const failover = new ApiFallback({
     onStatus: (callback) => replica.onStatus(callback),
     connect: (endpoints) =>
-      nodeTransport({ endpoints, machines: reachability, ca }, () => certificates.pki.agent),
+      nodeTransport({ endpoints, machines: reachability }, () => clusterTls(certificates.pki, "agent")),
     machines: reachability,
     logger,
   });
@@ -30,14 +32,19 @@ export async function startLocalNode(node: ControlPlaneContext, api: NodeApi): P
     agentTransport: failover.wrap(asUser(controlPlaneNodeUser(identity.name), api.server.handler)),
     system: { transport: failover.wrap(api.adminHandler), program: "trivet" },
     systemApi: api.adminHandler,
-    agentCertificate: certificates.pki.agent,
-    authorityCertificate: ca,
+    keys: kubeletKeys(certificates.pki),
+    reconnect: () => failover.reconnect(),
     labels: { "node-role.kubernetes.io/control-plane": "" },
     isMonitoredByPeers: identity.settings.datastore === undefined,
     beforeShutdown: () => resignLeadership(replica, logger),
   });
-  certificates.onChange(({ agent }) => components.setAgentCertificate(agent));
+  certificates.onChange((pki) => components.installKeys(kubeletKeys(pki)));
   return components;
+}
+
+function kubeletKeys(pki: NodePki): KubeletKeys {
+  const { position, signer } = pki.trust;
+  return { position, tls: clusterTls(pki, "agent"), crossCertificates: servedCrossCertificates(signer) };
 }
 
 /**

@@ -20,7 +20,11 @@ import { nthAddressInCidr, wildcardAddress } from "#kube/kinds/ip-families.ts";
 import { limitBandwidth } from "#network/cni/bandwidth.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { type Network, startNetwork } from "#network/manager/start.ts";
-import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
+import type { IssuedKeys } from "#cluster/pki/issued-keys.ts";
+import { keyUseAt } from "#cluster/pki/phases.ts";
+import { equalJson } from "#lib/base/json.ts";
+import type { AgentOptions } from "#node/kubelet/options.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { upgradeProtocol, acceptUpgrade } from "#ops/upgrade/endpoint.ts";
 import { prepareImages, startContainerRuntime } from "#ops/service/container-runtime.ts";
 import { applyHostSettings } from "#ops/service/host-settings.ts";
@@ -49,15 +53,18 @@ import { VolumeLayout } from "#node/volumes/layout.ts";
 import { addonParts } from "../addons.ts";
 import type { NodeContext } from "./context.ts";
 
-export interface NodeComponentsOptions extends NodeContext {
+export type KubeletKeys = Pick<IssuedKeys, "tls" | "crossCertificates" | "position">;
+
+export interface NodeComponentsOptions extends NodeContext, Pick<AgentOptions, "onAnnotations"> {
   /** Authenticates as the node ("system:node:NAME"). */
   agentTransport: HttpHandler;
   /** The transport for networking and DNS, and the name in their user agent. */
   system: { transport: HttpHandler; program: string };
   /** Has the same identity as `system`, for routes outside the Kubernetes API. */
   systemApi: HttpHandler;
-  agentCertificate: KeyAndCertificate;
-  authorityCertificate: string;
+  keys: KubeletKeys;
+  /** Moves the transports to connections with the current keys. */
+  reconnect: () => Promise<void>;
   labels: Record<string, string>;
   /**
    * If true, datastore peers detect this node's failure sooner than its Lease would, so the Lease is renewed less
@@ -74,8 +81,8 @@ export interface NodeComponentsOptions extends NodeContext {
 const dnsServiceIndex = 10;
 
 export interface NodeComponents {
-  /** Replaces the certificate that the kubelet serves. */
-  setAgentCertificate(renewed: KeyAndCertificate): void;
+  /** Idempotent. Resolves when the kubelet, its connections and its pods' tokens use these keys. */
+  installKeys: (keys: KubeletKeys) => Promise<void>;
   renewalFailed: () => void;
 }
 
@@ -107,11 +114,11 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   // use its Service watch. Their group is registered first, so that they also stop after it.
   const networking = lifecycle.group("networking");
   const networkStarted = Promise.withResolvers<PodNetwork>();
-  let { agentCertificate } = options;
-  const kubelet = lifecycle.add(
-    "kubelet",
-    await startKubelet(node, networkStarted.promise, () => agentCertificate),
-  );
+  let { tls } = options.keys;
+  // During a rotation, the previous process may have stopped before it replaced all tokens.
+  const { generation, phase } = options.keys.position;
+  let tokenGeneration = phase === "done" ? generation : generation - 1;
+  const kubelet = lifecycle.add("kubelet", await startKubelet(node, networkStarted.promise, () => tls));
   const dns = lifecycle.add("DNS", startClusterDns(node));
   networkStarted.resolve(startPodNetwork(node, kubelet, dns));
   const network = networking.add("pod network", await networkStarted.promise);
@@ -133,10 +140,15 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const demo = containerd.withRestarts(() => ensureDemoImage(containerd.socket, logger));
   demo.catch((error: unknown) => logger.warn("failed to create the demo image", { error: String(error) }));
   return {
-    renewalFailed: registerCertificateMetrics(metrics.agent, () => agentCertificate.certificate),
-    setAgentCertificate(renewed) {
-      agentCertificate = renewed;
-      kubelet.setCertificate(renewed.certificate, renewed.key);
+    renewalFailed: registerCertificateMetrics(metrics.agent, () => tls.cert),
+    async installKeys(keys) {
+      kubelet.setCredentials({ ...keys.tls, cert: keys.tls.cert + keys.crossCertificates });
+      const hasChanged = !equalJson(tls, keys.tls);
+      ({ tls } = keys);
+      if (hasChanged) await options.reconnect();
+      const { podTokens } = keyUseAt(keys.position);
+      if (podTokens > tokenGeneration) await kubelet.replaceTokens();
+      tokenGeneration = podTokens;
     },
   };
 }
@@ -144,7 +156,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
 function startKubelet(
   node: ComponentContext,
   network: Promise<PodNetwork>,
-  certificate: () => KeyAndCertificate,
+  credentials: () => TlsCredentials,
 ): Promise<Agent> {
   const { identity, paths, containerd, dnsServiceIP, metrics, logger } = node;
   const { settings } = identity;
@@ -168,9 +180,9 @@ function startKubelet(
     serving: {
       host: wildcardAddress(settings.serviceCidr),
       port: identity.ports.agent,
-      cert: node.agentCertificate.certificate,
-      key: node.agentCertificate.key,
-      clientCa: node.authorityCertificate,
+      cert: node.keys.tls.cert + node.keys.crossCertificates,
+      key: node.keys.tls.key,
+      clientCa: node.keys.tls.ca,
       verifyNode: (name, socket) => verifyNodeByReview(node.system.transport, name, socket),
       pages: {
         "/metrics": () => withProcessMetrics(metrics.agent),
@@ -186,12 +198,9 @@ function startKubelet(
     imageSharing: {
       ...imageSharingPaths(paths, identity.name),
       api: node.systemApi,
-      credentials: () => ({
-        ca: node.authorityCertificate,
-        cert: certificate().certificate,
-        key: certificate().key,
-      }),
+      credentials,
     },
+    onAnnotations: node.onAnnotations,
     clusterDns: [dnsServiceIP],
     async onSandbox(pod, sandboxId, ips) {
       if (!pod.spec.hostNetwork) await (await network).protect(pod, { ips, isStatic: isStatic(pod) });

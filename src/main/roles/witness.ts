@@ -7,29 +7,30 @@ import { joinHostPort } from "#lib/base/host-port.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { renewalSignal } from "#ops/service/process-control.ts";
 import { writeIdentity } from "#cluster/state/identity.ts";
-import type { WitnessPki } from "#cluster/pki/pki.ts";
-import { readWitnessPki, writeWitnessPki } from "#cluster/pki/pki.ts";
-import { scheduleRenewal } from "#cluster/pki/renewal-schedule.ts";
+import { KeyFollower } from "#cluster/rotation/check-in/key-follower.ts";
+import type { Mesh } from "#network/wireguard/mesh.ts";
 import { wildcardAddress } from "#kube/kinds/ip-families.ts";
 import type { ReplicaSettings } from "#datastore/replica/real-host.ts";
 import { openInterruptible } from "#datastore/replica/open-interruptible.ts";
 import { memberWarnings } from "#datastore/replica/roles/member-warnings.ts";
-import type { PeerTls } from "#datastore/replica/types.ts";
 import { upgradeProtocol, acceptUpgrade } from "#ops/upgrade/endpoint.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
-import { renewWitnessPki } from "#cluster/pki/witness-renewal.ts";
+import { watchRotation } from "#cluster/rotation/check-in/watch-rotation.ts";
 import type { NodeContext } from "../components/context.ts";
 import { slowDiskWarnings } from "#ops/diagnostics/slow-disk.ts";
 import { composeStatus, serveWitnessStatus } from "#ops/status/compose-status.ts";
 
-export async function startWitness({ dataDir, identity, lifecycle, logger }: NodeContext): Promise<void> {
-  let pki = readWitnessPki(dataDir);
+export async function startWitness(
+  { dataDir, identity, lifecycle, logger }: NodeContext,
+  mesh: Mesh | undefined,
+): Promise<void> {
+  const follower = new KeyFollower({ dataDir, identity, role: "witness", clock: systemClock, logger });
   const { address, ports, grant, settings } = identity;
   const replicaSettings = {
     dataDir: nodePaths(dataDir).replica,
     listen: { host: wildcardAddress(identity.settings.serviceCidr), port: ports.peer },
     advertise: joinHostPort(address, ports.peer),
-    tls: tlsOf(pki),
+    tls: follower.keys.tls,
     // The storage format is not upgraded while this link to the rollback release exists.
     formatHold: nodePaths(dataDir).previousRelease,
     // The Raft peer port also accepts the protocol with which `trivet upgrade` on another node upgrades this one. The
@@ -43,49 +44,45 @@ export async function startWitness({ dataDir, identity, lifecycle, logger }: Nod
     ...(settings.voters === undefined ? {} : { targets: { voters: settings.voters } }),
   } satisfies ReplicaSettings;
   const replica = await openInterruptible(replicaSettings, logger, {
-    onStatus: () => undefined,
-    onReopened: () => undefined,
+    onStatus({ ready }) {
+      if (!ready) follower.checkSoon();
+    },
+    onReopened: () => follower.checkNow(),
     onFatal: (error) => {
       logger.error("fatal datastore error; exiting", { error: error.message });
       process.exit(70);
     },
   });
   lifecycle.add("datastore", { close: () => replica.stop() });
-  const expiring = {
+  const expiring = () => ({
     "the datastore CA": {
-      certificate: pki.peerAuthorityCertificate,
+      certificate: follower.keys.newestCa,
       advice: "all cluster certificates expire with it: create a new cluster before then",
     },
-  };
+  });
   const statusServer = await serveWitnessStatus(dataDir, () => {
     const datastore = replica.opened.node.status();
     const warnings = [
-      ...expiryWarnings(expiring, systemClock.nowMs()),
+      ...expiryWarnings(expiring(), systemClock.nowMs()),
       ...memberWarnings(datastore.members),
       ...slowDiskWarnings(datastore.members),
     ];
     return { ...composeStatus(identity.name, datastore), ...(warnings.length > 0 && { warnings }) };
   });
   lifecycle.add("status socket", statusServer);
-  const certificates = scheduleRenewal({
-    clock: systemClock,
-    logger,
-    renew: async (nowMs, force) => {
-      const endpoints = replica.opened.node.status().members.flatMap(({ apiAddress }) => apiAddress || []);
-      const next = await renewWitnessPki(pki, identity, endpoints, logger, nowMs, force);
-      if (next === undefined) return [];
-      writeWitnessPki(dataDir, next);
-      pki = next;
-      replica.setTls(tlsOf(pki));
-      return ["peer"];
-    },
+  lifecycle.add("certificate renewal", follower).start({
+    endpoints: () => [
+      ...replica.opened.node.status().members.flatMap(({ apiAddress }) => apiAddress || []),
+      ...identity.endpoints,
+    ],
+    install: ({ tls }) => replica.setTls(tls),
+    replaceNodeKeys: () => mesh?.rotate(),
+    isCutOff: () => !replica.opened.node.status().ready,
+    onRevoked: () => logger.error('this node was removed from the cluster: run "trivet reset --yes"'),
   });
-  lifecycle.add("certificate renewal", certificates);
-  process.on(renewalSignal, certificates.renewNow);
+  const rotations = watchRotation(replica.backend, { clock: systemClock, logger }, () => follower.checkNow());
+  lifecycle.add("key rotation watch", rotations);
+  process.on(renewalSignal, () => follower.renewNow());
   if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
   logger.info("the witness is running", { node: identity.name });
-}
-
-function tlsOf({ peerAuthorityCertificate, peer }: WitnessPki): PeerTls {
-  return { ca: peerAuthorityCertificate, cert: peer.certificate, key: peer.key };
 }

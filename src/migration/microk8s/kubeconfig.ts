@@ -9,7 +9,7 @@ export function microk8sKubeconfig(dataDir: string): string {
   requireControlPlane(dataDir);
   const { server, transport } = readKubeconfig(kubeconfigPath(dataDir));
   const [ca, cert, key] = [transport.ca, transport.cert, transport.key].map((pem = "") =>
-    Buffer.from(typeof pem === "function" ? pem() : pem).toString("base64"),
+    Buffer.from(pem).toString("base64"),
   );
   const config = {
     apiVersion: "v1",

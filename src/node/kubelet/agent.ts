@@ -4,6 +4,7 @@ import { kubernetesVersion } from "#lib/base/version.ts";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { cgroupProblem } from "#lib/host/cgroups.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { Informer } from "#kube/client/types.ts";
@@ -50,8 +51,10 @@ export interface Agent {
   readonly sandboxProbe: Pick<SandboxProbe, "start" | "reportNetworkFailure">;
   /** Returns this node's pods with their latest local status. */
   pods(): Pod[];
-  /** Replaces the serving certificate of the kubelet API. */
-  setCertificate(cert: string, key: string): void;
+  /** See `AgentServer.setCredentials`. */
+  setCredentials(credentials: TlsCredentials): void;
+  /** Gives all pods new ServiceAccount tokens, in bounded time. Rejects if the API is unavailable. */
+  replaceTokens(): Promise<void>;
   /**
    * Terminates all pods gracefully, in bounded time, before the host shuts down. Only `close` may be called afterwards.
    */
@@ -181,7 +184,10 @@ class NodeAgent implements Agent {
       statusIntervalMs: options.statusIntervalMs ?? 10_000,
       fencing: options.fencing,
       status: (old) => this.#readStatus(old),
-      onNode: (node) => this.#context.volumes.plugins.observe(node),
+      onNode: (node) => {
+        this.#context.volumes.plugins.observe(node);
+        options.onAnnotations?.(node.metadata.annotations ?? {});
+      },
       onStatus: (before, after) => {
         for (const event of nodeEvents(options.nodeName, before, after)) this.#recordNodeEvent(event);
       },
@@ -200,8 +206,13 @@ class NodeAgent implements Agent {
     return this.#server?.port ?? 0;
   }
 
-  setCertificate(cert: string, key: string): void {
-    this.#server?.setCertificate(cert, key);
+  setCredentials(credentials: TlsCredentials): void {
+    this.#server?.setCredentials(credentials);
+  }
+
+  async replaceTokens(): Promise<void> {
+    const { replacePodTokens } = await import("./token-replacement.ts");
+    await replacePodTokens(this.#context, this.#workers, this.#options.nodeName);
   }
 
   pods(): Pod[] {

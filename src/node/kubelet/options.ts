@@ -46,6 +46,8 @@ export interface AgentOptions extends PullOptions {
   imageSharing?: SharingOptions;
   /** Addresses of the cluster's DNS servers. */
   clusterDns: readonly string[];
+  /** Called with the annotations of each version of the Node. */
+  onAnnotations?: ((annotations: Readonly<Record<string, string>>) => void) | undefined;
   onSandbox?: AgentContext["onSandbox"];
   /** Receives each result of the sandbox probe: why no pod can start, or undefined. */
   onSandboxProbe?: (problem: string | undefined) => void;

@@ -10,7 +10,7 @@ import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { ownKubeconfigPath } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { readWorkerPki } from "#cluster/pki/pki.ts";
+import { readIssuedKeys } from "#cluster/pki/issued-keys.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { findNode } from "#ops/service/process-control.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
@@ -50,8 +50,7 @@ export async function requireServingNode(dataDir: string): Promise<NodeIdentity>
 
 export function apiAccessOf(dataDir: string, { role, endpoints }: NodeIdentity): HttpsTransportOptions {
   if (role !== "worker") return readKubeconfig(ownKubeconfigPath(dataDir)).transport;
-  const { authorityCertificate: ca, agent } = readWorkerPki(dataDir);
-  return { endpoints, ca, cert: agent.certificate, key: agent.key, serverName: "kubernetes" };
+  return { endpoints, ...readIssuedKeys(dataDir, role).tls, serverName: "kubernetes" };
 }
 
 export async function withClient<T>(

@@ -23,7 +23,7 @@ import type { Catalogue, ImageDistribution, ImportedImage } from "#kube/contract
 import { callManagement } from "#ops/admin-client/management-client.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { readWorkerPki } from "#cluster/pki/pki.ts";
+import { readCredentials } from "#cluster/pki/pki.ts";
 import { nodePaths, imageSharingPaths } from "#cluster/state/paths.ts";
 import { validate } from "#lib/base/validate.ts";
 import type { Schema } from "#lib/base/validate.ts";
@@ -169,9 +169,8 @@ function readSharingState(dataDir: string): Promise<State | undefined> {
 
 async function callKubelet<T>(dataDir: string, method: string, route: string, schema: Schema<T>): Promise<T> {
   const { name, ports } = requireIdentity(dataDir);
-  const { authorityCertificate: ca, agent } = readWorkerPki(dataDir);
   const self = { name, address: "127.0.0.1", port: ports.agent };
-  const credentials = { ca, cert: agent.certificate, key: agent.key };
+  const credentials = readCredentials(dataDir, "agent");
   const response = await requestKubelet(
     self,
     credentials,

@@ -89,6 +89,10 @@ export class AgentAuthorizer {
     );
   }
 
+  forgetReviews(): void {
+    this.#cache.clear();
+  }
+
   async #authenticateToken(authorization: string | undefined): Promise<User | undefined> {
     const token = /^Bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
     if (token === undefined) return undefined;

@@ -10,6 +10,8 @@ import { StatusError } from "#lib/base/errors.ts";
 import { getOwn } from "#lib/base/json.ts";
 import { declaresBody, HeadMemoryBudget, Http1HeadTracker, maxHeadBytes } from "#lib/base/request-heads.ts";
 import { closeGracefully } from "#lib/base/sockets.ts";
+import { replaceableCredentials, splitBundle } from "#lib/tls/credentials.ts";
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import type { AgentContext } from "../context.ts";
@@ -28,7 +30,7 @@ export interface ServingOptions extends Pick<Sources, "pages" | "ownLog" | "call
   cert: string | Buffer;
   key: string | Buffer;
   /** The CA bundle that verifies client certificates. */
-  clientCa: string | Buffer;
+  clientCa: string;
   verifyNode?: VerifyNode;
   /** Takes over connections that request an upgrade to `protocol`. The handler does its own authorization. */
   guest?: { protocol: string; accept(socket: TLSSocket): void };
@@ -38,8 +40,11 @@ export interface ServingOptions extends Pick<Sources, "pages" | "ownLog" | "call
 
 export interface AgentServer {
   readonly port: number;
-  /** Applies to new connections only. */
-  setCertificate(cert: string, key: string): void;
+  /**
+   * Also forgets the cached reviews. If a CA is retired, closes the connections that it authenticated, and those without
+   * a client certificate, whose tokens are retired with it.
+   */
+  setCredentials(credentials: TlsCredentials): void;
   close(): Promise<void>;
 }
 
@@ -53,7 +58,8 @@ export async function startAgentServer(
     images?: Pick<ImageSharing, "handle"> | undefined;
   },
 ): Promise<AgentServer> {
-  const { cert, key, clientCa: ca } = options;
+  const { cert, key } = options;
+  let ca = options.clientCa;
   const server = createServer({
     cert,
     key,
@@ -64,6 +70,7 @@ export async function startAgentServer(
     maxHeaderSize: maxHeadBytes,
     shouldUpgradeCallback: ({ headers }) => !declaresBody(headers),
   });
+  const replaceCredentials = replaceableCredentials(server, ca);
   const authorizer = new AgentAuthorizer(context.client, context.clock, node.nodeName);
   const { pages, ownLog, calls } = options;
   const sources = { ...node, pages, ownLog, calls, usage: new UsageReader(context, node) };
@@ -79,6 +86,7 @@ export async function startAgentServer(
   const sockets = new Map<Socket, Http1HeadTracker>();
   const headMemory = new HeadMemoryBudget();
   server.on("secureConnection", (socket) => {
+    if (socket.destroyed) return;
     sockets.set(socket, new Http1HeadTracker(socket, headMemory));
     socket.on("close", () => sockets.delete(socket));
   });
@@ -111,14 +119,7 @@ export async function startAgentServer(
       const url = new URL(request.url ?? "/", "https://agent");
       await openSession(context, route(node, url), { request, socket, head });
     });
-    upgraded.catch((error: unknown) => {
-      const code = error instanceof StatusError ? error.code : 500;
-      const text = `${formatGrpcError(error)}\n`;
-      socket.write(
-        `HTTP/1.1 ${code} Error\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(text)}\r\nConnection: close\r\n\r\n${text}`,
-      );
-      closeGracefully(socket);
-    });
+    upgraded.catch((error: unknown) => refuseUpgrade(socket, error));
   });
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
@@ -129,14 +130,28 @@ export async function startAgentServer(
   });
   return {
     port: (server.address() as AddressInfo).port,
-    setCertificate: (newCert, newKey) =>
-      server.setSecureContext({ ...strongTls, cert: newCert, key: newKey, ca }),
+    setCredentials(next) {
+      replaceCredentials(next);
+      authorizer.forgetReviews();
+      if (splitBundle(ca).some((each) => !next.ca.includes(each)))
+        for (const socket of sockets.keys()) if (!(socket as TLSSocket).authorized) socket.destroy();
+      ({ ca } = next);
+    },
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
         for (const socket of sockets.keys()) socket.destroy();
       }),
   };
+}
+
+function refuseUpgrade(socket: Socket, error: unknown): void {
+  const code = error instanceof StatusError ? error.code : 500;
+  const text = `${formatGrpcError(error)}\n`;
+  socket.write(
+    `HTTP/1.1 ${code} Error\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(text)}\r\nConnection: close\r\n\r\n${text}`,
+  );
+  closeGracefully(socket);
 }
 
 /** Returns false unless the authorized request is for one of `streams`. */

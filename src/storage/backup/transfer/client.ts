@@ -77,9 +77,7 @@ function connectToKubelet(dataDir: string, node: Node): Promise<Duplex> {
   const port = node.status.daemonEndpoints?.kubeletEndpoint?.Port;
   if (!host || !port) throw new Error(`node "${name}" has no kubelet`);
   const { transport } = readKubeconfig(ownKubeconfigPath(dataDir));
-  const [ca, cert, key] = [transport.ca, transport.cert, transport.key].map((pem = "") =>
-    Buffer.from(typeof pem === "function" ? pem() : pem),
-  );
+  const [ca, cert, key] = [transport.ca, transport.cert, transport.key].map((pem = "") => Buffer.from(pem));
   const request = openRequest({
     method: "POST",
     host,

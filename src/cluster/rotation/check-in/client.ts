@@ -1,0 +1,103 @@
+/** Sends one check-in of a worker or witness to the control-plane nodes, and verifies the response. */
+import { createPublicKey, generateKeyPairSync, hash, X509Certificate } from "node:crypto";
+import { succeeds } from "#cluster/pki/authorities.ts";
+import { keyMatchesCertificate } from "#cluster/pki/certificates.ts";
+import type { IssuedKeys } from "#cluster/pki/issued-keys.ts";
+import { keyHashOf } from "#cluster/pki/node-credentials.ts";
+import { isBefore } from "#cluster/pki/phases.ts";
+import { firstToSucceed } from "#lib/async/staggered.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { parseJson, tryParseJson } from "#lib/base/validate.ts";
+import { callServer, responseError } from "./exchange.ts";
+import type { CheckIn, CheckInResult } from "./exchange.ts";
+import {
+  envelopeSchema,
+  isSignedBy,
+  maxErrorLength,
+  maxFormerKeys,
+  responseSchema,
+  signed,
+} from "./messages.ts";
+import type { CheckInRequest, Grant } from "./messages.ts";
+import { checkInPath } from "./route.ts";
+
+const headStartMs = 1000;
+
+/**
+ * Returns the first confirmed result, or else the most advanced. A server without a quorum may have been removed, so its
+ * response never ends the search. Rejects if no server responds usefully.
+ */
+export async function sendCheckIn(checkIn: CheckIn, endpoints: readonly string[]): Promise<CheckInResult> {
+  let best: CheckInResult | undefined;
+  const oldServers: string[] = [];
+  const attempt = async (endpoint: string, lost: AbortSignal): Promise<CheckInResult> => {
+    const result = await checkInAt(endpoint, { ...checkIn, signal: AbortSignal.any([checkIn.signal, lost]) });
+    if (result === undefined) oldServers.push(endpoint);
+    else if (result.status !== "unconfirmed") return result;
+    else if (best === undefined || isBefore(best.keys.position, result.keys.position)) best = result;
+    throw new Error("the server has not confirmed the check-in");
+  };
+  try {
+    return await firstToSucceed(endpoints, { headStartMs, attempt, discard: () => undefined });
+  } catch (cause) {
+    if (best !== undefined) return best;
+    if (oldServers.length > 0)
+      return (await import("./old-servers.ts")).renewAtOldServers(checkIn, oldServers);
+    const failures = (cause as AggregateError).errors.map(
+      (each, index) => `${endpoints[index]}: ${errorMessage(each)}`,
+    );
+    throw new Error(failures.join("; "), { cause });
+  }
+}
+
+/** Returns undefined if the server is too old to have the route. */
+async function checkInAt(endpoint: string, checkIn: CheckIn): Promise<CheckInResult | undefined> {
+  const { role, address, keys, force, error, signal } = checkIn;
+  const next = generateKeyPairSync("ec", {
+    namedCurve: "P-256",
+    publicKeyEncoding: { format: "pem", type: "spki" },
+    privateKeyEncoding: { format: "pem", type: "sec1" },
+  });
+  const request = JSON.stringify({
+    role,
+    address,
+    certificate: keys.tls.cert,
+    formerKeys: keys.formerKeys,
+    nextKey: next.publicKey,
+    force,
+    report: { position: keys.installed, error: error?.slice(0, maxErrorLength) },
+  } satisfies CheckInRequest);
+  const options = { path: checkInPath, rejectUnauthorized: false, signal };
+  const response = await callServer(endpoint, options, signed("request", request, keys.tls.key));
+  if (response.status === 403) return undefined;
+  const envelope = tryParseJson(envelopeSchema, response.body);
+  if (envelope === undefined) throw responseError(response);
+  const { requestHash, newestCa, succession, outcome } = parseJson(
+    responseSchema,
+    envelope.message,
+    "the response",
+  );
+  if (
+    !succeeds(newestCa, keys.newestCa, succession) ||
+    !isSignedBy("response", envelope, new X509Certificate(newestCa).publicKey)
+  )
+    throw new Error("the response is not signed by this node's CA or a successor");
+  if (requestHash !== hash("sha256", request)) throw new Error("the response belongs to another request");
+  if (outcome === "revoked") return { status: "revoked", endpoint, keys };
+  if (isBefore(outcome.position, keys.position)) throw new Error("the server is behind in the key rotation");
+  const status = outcome.isConfirmed ? "confirmed" : "unconfirmed";
+  return { status, endpoint, keys: withGrant({ ...keys, newestCa }, outcome, next.privateKey) };
+}
+
+function withGrant(keys: IssuedKeys, grant: Grant, nextKey: string): IssuedKeys {
+  const { position, crossCertificates, certificate = keys.tls.cert } = grant;
+  const key = [keys.tls.key, nextKey].find((each) => keyMatchesCertificate({ key: each, certificate }));
+  if (key === undefined) throw new Error("the certificate is for another key");
+  const next = { ...keys, position, crossCertificates, tls: { ca: grant.bundle, cert: certificate, key } };
+  if (key !== nextKey) return { ...next, isRegistered: keys.isRegistered || grant.isConfirmed };
+  const former = {
+    publicKey: createPublicKey(keys.tls.key).export({ format: "pem", type: "spki" }).toString(),
+    signature: signed("next key", keyHashOf(createPublicKey(key)), keys.tls.key).signature,
+  };
+  return { ...next, isRegistered: false, formerKeys: [former, ...keys.formerKeys].slice(0, maxFormerKeys) };
+}

@@ -1,0 +1,49 @@
+/** The input, the result and the HTTP request of a check-in, for servers of any release. */
+import type { IssuedKeys, IssuedRole } from "#cluster/pki/issued-keys.ts";
+import { failureSchema } from "#cluster/state/management-route.ts";
+import { splitHostPort } from "#lib/base/host-port.ts";
+import { tryParseJson } from "#lib/base/validate.ts";
+import { openRequest, send } from "#lib/http/request.ts";
+import type { BufferedResponse, RequestOptions } from "#lib/http/request.ts";
+
+export interface CheckIn {
+  role: IssuedRole;
+  name: string;
+  address: string;
+  keys: IssuedKeys;
+  force: boolean;
+  /** Why the node has failed to install `keys`. */
+  error?: string | undefined;
+  nowMs: number;
+  signal: AbortSignal;
+}
+
+export interface CheckInResult {
+  /** An unconfirmed check-in must be repeated. See `Grant.isConfirmed`. */
+  status: "confirmed" | "unconfirmed" | "revoked";
+  endpoint: string;
+  /** The keys to use from now on. */
+  keys: IssuedKeys;
+}
+
+const limits = { timeoutMs: 15_000, maxBytes: 1024 * 1024 };
+
+/** Sends a POST, or a GET if there is no body, on a new connection. */
+export function callServer(
+  endpoint: string,
+  options: RequestOptions,
+  body?: object,
+): Promise<BufferedResponse> {
+  const request = openRequest({
+    ...splitHostPort(endpoint),
+    method: body === undefined ? "GET" : "POST",
+    headers: { "content-type": "application/json" },
+    agent: false,
+    ...options,
+  });
+  return send(request, { body: body && JSON.stringify(body), ...limits });
+}
+
+export function responseError({ status, body }: BufferedResponse): Error {
+  return new Error(tryParseJson(failureSchema, body)?.message ?? `HTTP status ${status}`);
+}
