@@ -7,12 +7,13 @@ import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
+import { epochOf } from "#datastore/replica/peers/revocations.ts";
 import type { JoinGrant } from "#datastore/replica/types.ts";
 import type { AddressDirectory } from "./address-claims.ts";
 import { claimAddress, releaseAddress } from "./address-claims.ts";
 import { signAgentCertificate } from "#cluster/pki/agent-certificates.ts";
 import type { ClusterSettings } from "#cluster/state/identity.ts";
-import { bindNodeName, holderOf, memberGroupOf } from "#cluster/pki/node-credentials.ts";
+import { bindNodeName, holderOf, memberGroupOf, readCredential } from "#cluster/pki/node-credentials.ts";
 import type { TaintedNodes } from "#cluster/state/node-taints.ts";
 import { checkTaints, recordOwnedTaints } from "#cluster/state/node-taints.ts";
 import type { Authorities } from "#cluster/pki/authorities.ts";
@@ -28,6 +29,7 @@ export interface Member {
   name: string;
   address: string;
   online: boolean;
+  witness?: boolean;
 }
 
 /** Manages the members of the datastore, for node joins and removals. */
@@ -94,8 +96,9 @@ export async function admitNode(options: AdmissionOptions, request: JoinRequest)
 async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Promise<JoinResponse> {
   const { authorities, settings } = options;
   const endpoints = await options.nodes.apiEndpoints();
-  const { name, address, certificateRequest = "" } = request;
-  const signingRequest = { address, certificateRequest };
+  const { name, role, address, certificateRequest = "" } = request;
+  const epoch = epochOf(await readCredential(options.backend, name));
+  const signingRequest = { address, certificateRequest, epoch };
   if (request.role === "worker") {
     // An address that a dead node still holds is omitted, not rejected, because nodes are identified by name.
     const hosts = await allowedWorkerHosts(options, name, address);
@@ -110,7 +113,7 @@ async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Pro
       { hosts, certificateRequest },
       options.nowMs(),
     );
-    await bindNodeName(options.backend, name, holderOf(agentCertificate), options.nowMs());
+    await bindNodeName(options.backend, name, { ...holderOf(agentCertificate), role }, options.nowMs());
     await recordOwnedTaints(options.backend, name, request.taints ?? []);
     // Workers must not receive the credentials of an external etcd, which grant access to the whole cluster.
     const { datastore: _, ...workerSettings } = settings;
@@ -135,16 +138,18 @@ async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Pro
   // Bind the name to the new member's credentials, which revokes all other certificates with that name.
   const holder = peerCertificate
     ? holderOf(peerCertificate)
-    : { memberGroup: memberGroupOf(grant.member.id) };
-  await bindNodeName(options.backend, name, holder, options.nowMs()).catch(async (error: unknown) => {
-    await options.membership.remove(grant.member.id);
-    throw error;
-  });
+    : { memberGroup: memberGroupOf(grant.member.id, epoch) };
+  await bindNodeName(options.backend, name, { ...holder, role }, options.nowMs()).catch(
+    async (error: unknown) => {
+      await options.membership.remove(grant.member.id);
+      throw error;
+    },
+  );
   if (peerCertificate !== undefined) {
     const peerAuthorityCertificate = authorities.peer.certificate;
     return { settings, endpoints, witness: { peerAuthorityCertificate, peerCertificate, grant } };
   }
-  return { settings, endpoints, controlPlane: { authorities, grant } };
+  return { settings, endpoints, controlPlane: { authorities, grant, ...(epoch > 0 && { epoch }) } };
 }
 
 export function checkJoinRequest(options: AdmissionOptions, request: JoinRequest): void {

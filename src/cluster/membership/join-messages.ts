@@ -38,7 +38,9 @@ export const joinResponseSchema = v.object({
   timeMs: v.exactOptional(v.number()),
   settings: clusterSettingsSchema,
   endpoints: v.array(v.string()),
-  controlPlane: v.exactOptional(v.object({ authorities: authoritiesSchema, grant: joinGrantSchema })),
+  controlPlane: v.exactOptional(
+    v.object({ authorities: authoritiesSchema, grant: joinGrantSchema, epoch: v.exactOptional(v.number()) }),
+  ),
   worker: v.exactOptional(v.object({ authorityCertificate: v.string(), agentCertificate: v.string() })),
   /** A witness receives credentials for its replica, but none for the Kubernetes API. */
   witness: v.exactOptional(

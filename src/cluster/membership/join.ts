@@ -107,6 +107,7 @@ export async function joinVerifiedCluster(
     ...(device !== undefined && request.address === addresses.address && { addressDevice: device }),
     endpoints: [...new Set([endpoint, ...admission.endpoints])],
     ...grantOf(admission),
+    ...(admission.controlPlane?.epoch !== undefined && { epoch: admission.controlPlane.epoch }),
   };
   if (admission.controlPlane !== undefined)
     writeAuthorities(node.dataDir, admission.controlPlane.authorities);

@@ -9,7 +9,6 @@ import { generationOf } from "#cluster/pki/authorities.ts";
 import { requireNoRotation } from "#cluster/rotation/records.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpRequest } from "#lib/base/http.ts";
-import { releaseAddress } from "./address-claims.ts";
 import type { AdmissionOptions } from "./admission.ts";
 import { checkJoinRequest } from "./admission.ts";
 import { agentCertificateRequestSchema, renewAgentCertificate } from "#cluster/pki/agent-certificates.ts";
@@ -23,10 +22,8 @@ import {
   registerChosenToken,
   tokenRequestSchema,
 } from "./join-tokens.ts";
-import { revokeNode } from "#cluster/pki/node-credentials.ts";
 import { noQuorumError } from "#cluster/state/no-quorum.ts";
-import { changeTaints, recordOwnedTaints, taintChangeSchema } from "#cluster/state/node-taints.ts";
-import { isNameClaimed, releaseName } from "./name-claims.ts";
+import { changeTaints, taintChangeSchema } from "#cluster/state/node-taints.ts";
 import { admitBySharedToken, createTokenProof } from "./shared-admission.ts";
 import {
   changeSharedTokens,
@@ -34,7 +31,6 @@ import {
   proofRequestSchema,
   sharedTokenChangeSchema,
 } from "./shared-token.ts";
-import { publishApiSans } from "#cluster/state/reserved-hosts.ts";
 import { checkAdministrator, json, parseBody, withStatusErrors } from "#cluster/state/management-route.ts";
 import {
   renewWitnessCertificate,
@@ -95,6 +91,7 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
   if (encodedName !== undefined && request.method === "DELETE") {
     const query = new URLSearchParams(request.query);
     const name = decodeURIComponent(encodedName);
+    const { removeNode } = await import("./removal.ts");
     return removeNode(options, name, {
       force: query.get("force") === "true",
       leaving: query.get("leaving") === "true",
@@ -122,36 +119,4 @@ async function join(options: ManagementOptions, httpRequest: HttpRequest): Promi
   return claim === undefined
     ? admitByJoinToken(options, request)
     : admitBySharedToken(options, request, claim);
-}
-
-async function removeNode(
-  options: ManagementOptions,
-  name: string,
-  flags: { force: boolean; leaving: boolean },
-): Promise<{ removed: string }> {
-  const members = await options.membership.members();
-  const member = members.find((each) => each.name === name);
-  if (
-    member === undefined &&
-    !options.links?.has(name) &&
-    !(await options.nodes.exists(name)) &&
-    !(await isNameClaimed(options.backend, name))
-  )
-    throw new StatusError("NotFound", `there is no node "${name}" in this cluster: see "trivet status"`);
-  if (member?.online === true && !flags.force && !flags.leaving)
-    throw new StatusError(
-      "Conflict",
-      `node "${name}" is online: run "trivet leave" there, or force its removal with "trivet remove-node ${name} --force"`,
-    );
-  if (member !== undefined) await options.membership.remove(member.id);
-  // Revoke before deleting the Node, or a running worker would register again.
-  await revokeNode(options.backend, name, options.nowMs());
-  await options.nodes.remove(name);
-  await recordOwnedTaints(options.backend, name, []);
-  await publishApiSans(options.backend, name, []);
-  await releaseName(options.backend, name);
-  await releaseAddress(options, name);
-  // `links` is set only if the nodes are connected through WireGuard.
-  await options.links?.remove(name);
-  return { removed: name };
 }

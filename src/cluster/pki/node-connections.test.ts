@@ -40,19 +40,30 @@ test("a node that joined through an earlier release works until it is removed", 
   assert.equal(await statusOf(earlier), 401);
 });
 
-test("a control-plane node may change its key, and reclaims its name after a restore", async (t) => {
+test("a control-plane node may change its key, and reclaims its name after a restore, but not after its removal", async (t) => {
   const { join, certify, remove, statusOf, management } = await start(t);
   const worker = await join("worker");
   await remove("n2");
   await join("control-plane");
   const [member, restored] = [
-    await certify("n2", [memberGroupOf("2")]),
-    await certify("n2", [memberGroupOf()]),
+    await certify("n2", [memberGroupOf("2", management.state.nowMs)]),
+    await certify("n2", [memberGroupOf(undefined, management.state.nowMs + 1)]),
   ];
   const statuses = () => Promise.all([worker, member, restored].map((each) => statusOf(each)));
   assert.deepEqual(await statuses(), [401, 200, 401]);
-  await reclaimNodeName(management.backend, "n2", restored.certificate, 0);
+  const reclaim = () =>
+    reclaimNodeName(
+      management.backend,
+      { name: "n2", epoch: management.state.nowMs + 1 },
+      restored.certificate,
+      0,
+    );
+  await reclaim();
   assert.deepEqual(await statuses(), [401, 401, 200]);
+  assert.equal(await statusOf(await certify("n2", [memberGroupOf()])), 401);
+  await remove("n2");
+  await reclaim();
+  assert.deepEqual(await statuses(), [401, 401, 401]);
 });
 
 test("a removed witness cannot renew its certificate after its name is reused", async (t) => {

@@ -9,10 +9,12 @@ import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
-import { readStored, writeStored } from "#cluster/state/stored-json.ts";
+import { readStored, updateStored } from "#cluster/state/stored-json.ts";
+import type { NodeRole } from "#cluster/state/token.ts";
+import { credentialPrefix, epochOf } from "#datastore/replica/peers/revocations.ts";
 import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
 
-export const credentialPrefix = "/trivet/node-credentials/";
+export { credentialPrefix };
 
 export const credentialSchema = v.object({ keyHash: v.optional(v.string()), sinceMs: v.number() });
 export type NodeCredential = v.InferOutput<typeof credentialSchema>;
@@ -32,9 +34,16 @@ const memberGroupPrefix = "trivet:member:";
 const backdatingMs = 5 * 60_000;
 const serverAndClientUsages = ["1.3.6.1.5.5.7.3.1", "1.3.6.1.5.5.7.3.2"];
 
-/** Returns the organization in a control-plane node's kubelet certificate. `memberId` is the ID granted at its join. */
-export function memberGroupOf(memberId = "founder"): string {
-  return memberGroupPrefix + memberId;
+/**
+ * Returns the organization in a control-plane node's kubelet certificate. `memberId` is the ID granted at its join. That
+ * ID alone would not tell a removed node from its successor after a restore, or with an external datastore.
+ */
+export function memberGroupOf(memberId = "founder", epoch = 0): string {
+  return memberGroupPrefix + memberId + (epoch === 0 ? "" : `:${epoch}`);
+}
+
+export function readCredential(backend: Backend, name: string): Promise<unknown> {
+  return readStored(backend, credentialPrefix + name, v.unknown());
 }
 
 export function holderOf(certificatePem: string): Holder {
@@ -42,24 +51,44 @@ export function holderOf(certificatePem: string): Holder {
 }
 
 /** Revokes all other certificates of this node name. */
-export function bindNodeName(backend: Backend, name: string, holder: Holder, nowMs: number): Promise<void> {
-  return writeStored(backend, credentialPrefix + name, { ...holder, sinceMs: nowMs });
-}
-
-export function revokeNode(backend: Backend, name: string, nowMs: number): Promise<void> {
-  return bindNodeName(backend, name, {}, nowMs);
-}
-
-/** Binds a running control-plane node's name to its certificate. A restored backup may bind it to an earlier host. */
-export async function reclaimNodeName(
+export function bindNodeName(
   backend: Backend,
   name: string,
+  holder: Holder & { role?: NodeRole },
+  nowMs: number,
+): Promise<void> {
+  return updateStored(backend, credentialPrefix + name, v.unknown(), (record) => ({
+    ...holder,
+    sinceMs: nowMs,
+    epoch: epochOf(record),
+  }));
+}
+
+/** Raises the name's epoch, even if the clock has been set back. */
+export function revokeNode(backend: Backend, name: string, nowMs: number): Promise<void> {
+  return updateStored(backend, credentialPrefix + name, v.unknown(), (record) => ({
+    sinceMs: Math.max(Math.ceil(nowMs), epochOf(record) + 1),
+  }));
+}
+
+/**
+ * Binds a running control-plane node's name to its certificate, because a restored backup may bind it to an earlier
+ * host. Does nothing if the node has been removed.
+ */
+export async function reclaimNodeName(
+  backend: Backend,
+  { name, epoch = 0 }: { name: string; epoch?: number },
   certificatePem: string,
   nowMs: number,
 ): Promise<void> {
-  const record = await readStored(backend, credentialPrefix + name, v.unknown());
-  if (!acceptsCertificate(record, new X509Certificate(certificatePem)))
-    await bindNodeName(backend, name, holderOf(certificatePem), nowMs);
+  const isOutdated = (record: unknown): boolean =>
+    epochOf(record) === epoch
+      ? !acceptsCertificate(record, new X509Certificate(certificatePem))
+      : epochOf(record) < epoch;
+  if (!isOutdated(await readCredential(backend, name))) return;
+  await updateStored(backend, credentialPrefix + name, v.unknown(), (record) =>
+    isOutdated(record) ? { ...holderOf(certificatePem), sinceMs: nowMs, epoch } : record,
+  );
 }
 
 /** Rejects with Unauthorized if the certificate is revoked. Needs a quorum. */
@@ -68,8 +97,7 @@ export async function requireUnrevoked(
   name: string,
   certificate: X509Certificate,
 ): Promise<void> {
-  if (acceptsCertificate(await readStored(backend, credentialPrefix + name, v.unknown()), certificate))
-    return;
+  if (acceptsCertificate(await readCredential(backend, name), certificate)) return;
   throw new StatusError(
     "Unauthorized",
     `the certificate of node "${name}" is revoked, because the node was removed or replaced: run "trivet reset --keep-volumes --yes" on that machine and join it again`,

@@ -11,6 +11,7 @@ import { readApiServers } from "#cluster/state/api-servers.ts";
 import { keyMatchesCertificate, certificateCovers, needsRenewal, issueCertificate } from "./certificates.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { epochHosts } from "#datastore/replica/peers/revocations.ts";
 import { memberGroupOf } from "./node-credentials.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
@@ -80,7 +81,7 @@ export async function ensureNodePki(
   const { cluster, peer } = trust.signer;
   const apiHosts = [...new Set([...apiServerHosts(identity), ...extraApiSans(dataDir)])];
   const nodeHosts = [identity.name, identity.address];
-  const nodeGroups = ["system:nodes", memberGroupOf(identity.grant?.member.id)];
+  const nodeGroups = ["system:nodes", memberGroupOf(identity.grant?.member.id, identity.epoch)];
   return {
     trust,
     apiServer: await leaf("api-server", cluster, apiServerName, [], apiHosts, ["server"]),
@@ -89,7 +90,14 @@ export async function ensureNodePki(
       "server",
       "client",
     ]),
-    peer: await leaf("peer", peer, identity.name, [], [...nodeHosts, "trivet-replica"], ["server", "client"]),
+    peer: await leaf(
+      "peer",
+      peer,
+      identity.name,
+      [],
+      [...nodeHosts, "trivet-replica", ...epochHosts(identity.epoch)],
+      ["server", "client"],
+    ),
     admin: await leaf("admin", cluster, "kubernetes-admin", ["system:masters"], [], ["client"]),
   };
 }

@@ -33,7 +33,7 @@ export function createNodeRenewer(
     );
     renewing = renewing.catch(() => []).then(() => renewNodeCertificates(options, nowMs, force));
     Promise.allSettled([renewing])
-      .then(() => reclaimNodeName(replica.backend, identity.name, currentPki.pki.agent.certificate, nowMs))
+      .then(() => reclaimNodeName(replica.backend, identity, currentPki.pki.agent.certificate, nowMs))
       .catch((error: unknown) =>
         logger.warn("failed to register the node's certificate", { error: String(error) }),
       );

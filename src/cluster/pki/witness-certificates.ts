@@ -9,7 +9,8 @@ import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { holdsKeyOf, signRequest } from "./certificates.ts";
-import { requireUnrevoked } from "./node-credentials.ts";
+import { epochHosts, epochOf } from "#datastore/replica/peers/revocations.ts";
+import { readCredential, requireUnrevoked } from "./node-credentials.ts";
 import { leafDays } from "./pki.ts";
 import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 
@@ -38,16 +39,20 @@ interface WitnessRenewalOptions {
 export async function signWitnessCertificate(
   authority: KeyAndCertificate,
   name: string,
-  { address, certificateRequest }: Pick<WitnessCertificateRequest, "address" | "certificateRequest">,
+  { address, certificateRequest, epoch }: { address: string; certificateRequest: string; epoch?: number },
   nowMs: number,
 ): Promise<string> {
-  return signRequest(authority, certificateRequest, witnessCertificateOf(name, address), nowMs);
+  return signRequest(authority, certificateRequest, witnessCertificateOf(name, address, epoch), nowMs);
 }
 
-export function witnessCertificateOf(name: string, address: string): CertificateRequest {
+export function witnessCertificateOf(
+  name: string,
+  address: string,
+  epoch: number | undefined,
+): CertificateRequest {
   return {
     commonName: name,
-    hosts: [name, address, "trivet-replica"],
+    hosts: [name, address, "trivet-replica", ...epochHosts(epoch)],
     usages: ["server", "client"],
     validDays: leafDays,
   };
@@ -66,10 +71,12 @@ export async function renewWitnessCertificate(
   const name = await authenticateWitness(authority, request, nowMs);
   if (!(await options.membership.members()).some((member) => member.name === name))
     throw new StatusError("Forbidden", `node "${name}" is no longer in this cluster`);
+  // Read before the check, or a concurrent removal would give this node the epoch of its successor.
+  const epoch = epochOf(await readCredential(options.backend, name));
   await requireUnrevoked(options.backend, name, new X509Certificate(request.certificate));
   if (isIP(request.address) === 0)
     throw new StatusError("BadRequest", "the certificate request has no valid node address");
-  return { peerCertificate: await signWitnessCertificate(authority, name, request, nowMs) };
+  return { peerCertificate: await signWitnessCertificate(authority, name, { ...request, epoch }, nowMs) };
 }
 
 async function authenticateWitness(

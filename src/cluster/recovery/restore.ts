@@ -68,7 +68,9 @@ export async function prepareRestore(restore: NodeRestoreOptions): Promise<Resto
     if (!v.is(clusterSettingsSchema, settings))
       throw new StatusError("BadRequest", "invalid backup: its cluster settings are invalid");
     requirePrimaryFamily(node.address, settings);
-    writeIdentity(directory, { ...identityOf(node, settings), state: "ready" });
+    // This node succeeds every node that had its name, including the removed ones.
+    const epoch = Math.ceil(Math.max(nowMs, restored.header.timeMs));
+    writeIdentity(directory, { ...identityOf(node, settings), state: "ready", epoch });
     return restored;
   } catch (error) {
     rmSync(directory, { recursive: true, force: true });

@@ -92,6 +92,8 @@ const nodeIdentitySchema = v.object({
   initial: v.exactOptional(initialSettingsSchema),
   /** The leader's response to this node's join, which the replica uses at its first start. The first node has none. */
   grant: v.exactOptional(joinGrantSchema),
+  /** Distinguishes a control-plane node from the removed nodes that had its name. See `peers/revocations.ts` in the datastore. */
+  epoch: v.exactOptional(v.number()),
 });
 export type NodeIdentity = v.InferOutput<typeof nodeIdentitySchema>;
 

@@ -9,6 +9,7 @@ import { toError } from "#lib/base/errors.ts";
 import { InterruptibleReplica } from "./interruptible-replica.ts";
 import { type ReplicaSettings, realHost } from "./real-host.ts";
 import { openReplica } from "./open-replica.ts";
+import { Revocations } from "./peers/revocations.ts";
 import { ClusterSupersededError } from "./peers/succession.ts";
 import type { ReplicaStatus } from "./types.ts";
 
@@ -40,9 +41,13 @@ export async function openInterruptible(
     );
   };
   ref.replica = await InterruptibleReplica.open(
-    (port, tls = settings.tls) => {
+    async (port, tls = settings.tls) => {
       const current = { ...(port === undefined ? settings : withPort(settings, port)), tls };
-      return openReplica(current, realHost(current, logger), onFatal);
+      const revocations = new Revocations();
+      const opened = await openReplica(current, realHost({ ...current, revocations }, logger), onFatal);
+      // A local read completes before the first handshake can.
+      void revocations.follow(opened.node.backend, () => opened.node.replica.stopped);
+      return opened;
     },
     (status) => events.onStatus(status),
   );

@@ -45,7 +45,10 @@ export type ReplicaSettings = Omit<ReplicaOptions, "logger" | "onFatal"> & Pick<
 /** How long a start waits for each response of a peer before it assumes that the cluster has not been superseded. */
 const successorQueryTimeoutMs = 1000;
 
-export function realHost(settings: ReplicaSettings, logger: Logger): ReplicaHost {
+export function realHost(
+  settings: ReplicaSettings & Pick<TlsTransportOptions, "revocations">,
+  logger: Logger,
+): ReplicaHost {
   const { dataDir, tls, advertise, formatHold } = settings;
   return {
     clock: realClock,

@@ -143,7 +143,7 @@ export interface ReplicaSurvey {
 
 /**
  * PEM credentials for peer connections. The CA must be private to the cluster, because any certificate from it is
- * trusted.
+ * trusted until it is revoked.
  */
 export interface PeerTls {
   ca: string;

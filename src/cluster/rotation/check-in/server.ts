@@ -12,6 +12,7 @@ import { json, parseBody } from "#cluster/state/management-route.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";
 import type { HostDirectory, HostSources } from "#cluster/state/reserved-hosts.ts";
 import { readStored, updateStored } from "#cluster/state/stored-json.ts";
+import { epochOf } from "#datastore/replica/peers/revocations.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
@@ -62,20 +63,19 @@ async function decide(checkIn: CheckIn): Promise<CheckInResponse["outcome"]> {
     ? await withTimeout(register(checkIn), quorumTimeoutMs)
     : undefined;
   if (result === "revoked") return result;
-  if (result === undefined) {
-    // The quorum may depend on the caller. This replica may be behind, so it never reports a revocation.
-    const [found] = (await backend.range({ key: credentialPrefix + caller.name, serializable: true })).kvs;
-    if (!(await ownsName(checkIn, found && parseJson(credentialSchema, found.value, found.key))))
-      throw new StatusError(
-        "ServiceUnavailable",
-        "failed to check the node's key: the datastore has no quorum",
-      );
-  }
+  // The quorum may depend on the caller. This replica may be behind, so it never reports a revocation.
+  const [found] = (await backend.range({ key: credentialPrefix + caller.name, serializable: true })).kvs;
+  const record = found && parseJson(credentialSchema, found.value, found.key);
+  if (!(await ownsName(checkIn, record)))
+    throw new StatusError(
+      "ServiceUnavailable",
+      "failed to check the node's key: the datastore has no quorum",
+    );
   return {
     position: trust.position,
     bundle: trust.bundles[caller.authority],
     crossCertificates: servedCrossCertificates(trust.signer, caller.authority),
-    certificate: await renewIfDue(checkIn),
+    certificate: await renewIfDue(checkIn, epochOf(record)),
     isConfirmed: result === "confirmed",
   };
 }
@@ -119,7 +119,7 @@ async function requireListed({ membership, nodes, caller }: CheckIn): Promise<vo
 }
 
 /** Stores nothing, so a lost response is harmless. The node registers the new key at its next check-in. */
-async function renewIfDue(checkIn: CheckIn): Promise<string | undefined> {
+async function renewIfDue(checkIn: CheckIn, epoch: number): Promise<string | undefined> {
   const { trust, caller } = checkIn;
   const { role, address, certificate, force } = caller.request;
   const authority = trust.signer[caller.authority];
@@ -131,7 +131,7 @@ async function renewIfDue(checkIn: CheckIn): Promise<string | undefined> {
   const contents =
     role === "worker"
       ? agentCertificateOf(caller.name, await allowedWorkerHosts(checkIn, caller.name, address))
-      : witnessCertificateOf(caller.name, address);
+      : witnessCertificateOf(caller.name, address, epoch);
   // The worker's address may belong to another node.
   if (!isDue && covers(contents.hosts)) return undefined;
   const key = (await allServersAcceptNewKeys(checkIn)) ? caller.nextKey : caller.publicKey;

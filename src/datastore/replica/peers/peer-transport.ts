@@ -5,7 +5,7 @@
  *
  * A certificate from the peer CA proves that a node is a peer, and its greeting says which member it is. So addresses
  * may change, and a wrong node at an address is detected. To prevent impersonation, the certificate must have the name
- * of the member in the greeting.
+ * of the member in the greeting. A removed node's certificate is rejected under every member ID.
  */
 
 import { randomUUID } from "node:crypto";
@@ -24,6 +24,7 @@ import { AddressBook } from "./address-book.ts";
 import { PeerConnection, protocolVersion } from "./peer-connection.ts";
 import { PeerTrust } from "./peer-trust.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "../ports.ts";
+import type { Revocations } from "./revocations.ts";
 import { successionOf } from "./succession.ts";
 import type { PeerTls } from "../types.ts";
 import type { Greeting, Succession } from "./peer-messages.ts";
@@ -33,6 +34,7 @@ export interface TlsTransportOptions {
   clusterId: string;
   listen: { host: string; port: number };
   tls: PeerTls;
+  revocations?: Revocations;
   logger: Logger;
   /** The formats that this release supports. */
   formats?: FormatRange;
@@ -114,7 +116,7 @@ export class TlsTransport implements PeerTransport {
   private constructor(options: TlsTransportOptions) {
     this.#options = options;
     this.#formats = options.formats ?? supportedFormats;
-    this.#trust = new PeerTrust(options.tls);
+    this.#trust = new PeerTrust(options.tls, options.revocations);
     this.#addresses = options.addresses ?? new AddressBook();
     this.#server = createServer({ ...tlsOptions(options.tls), requestCert: true, rejectUnauthorized: true });
     this.#server.on("secureConnection", (socket) => this.#accept(socket));
@@ -261,7 +263,8 @@ export class TlsTransport implements PeerTransport {
     );
     link.connection = connection;
     socket.once("secureConnect", () => {
-      if (this.#trust.admit(socket)) connection.greet(this.#greeting(link.channel));
+      if (this.#trust.admit(socket) && !this.#trust.closeIfRevoked(socket))
+        connection.greet(this.#greeting(link.channel));
     });
   }
 
@@ -385,11 +388,8 @@ export class TlsTransport implements PeerTransport {
     const { guest } = this.#options;
     if (guest !== undefined && socket.servername === guest.serverName) {
       this.#otherServiceSockets.add(socket);
-      guest.accept(
-        socket
-          .on("error", () => socket.destroy())
-          .on("close", () => this.#otherServiceSockets.delete(socket)),
-      );
+      socket.on("error", () => socket.destroy()).on("close", () => this.#otherServiceSockets.delete(socket));
+      if (!this.#trust.closeIfRevoked(socket)) guest.accept(socket);
       return;
     }
     let from: NodeId | undefined;
@@ -401,6 +401,8 @@ export class TlsTransport implements PeerTransport {
             this.#rejectOtherCluster(connection, greeting);
             return;
           }
+          // This comes second, because removed members of a superseded cluster must learn that they have to stop.
+          if (this.#trust.closeIfRevoked(socket)) return;
           if (!this.#certificateMatches(greeting.id, socket)) {
             connection.close("certificate does not match the member name");
             return;

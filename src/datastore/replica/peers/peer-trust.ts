@@ -11,6 +11,7 @@ import type { TLSSocket } from "node:tls";
 import { ByteReader, ByteWriter } from "#datastore/store/bytes.ts";
 import { splitBundle } from "#lib/tls/credentials.ts";
 import type { PeerTls } from "../types.ts";
+import type { Revocations } from "./revocations.ts";
 
 interface Connection {
   peer: X509Certificate;
@@ -25,9 +26,12 @@ const proofType = 0xff;
 
 export class PeerTrust {
   readonly #connections = new Map<TLSSocket, Connection>();
+  readonly #revocations: Revocations | undefined;
   #tls: PeerTls;
 
-  constructor(tls: PeerTls) {
+  constructor(tls: PeerTls, revocations?: Revocations) {
+    this.#revocations = revocations;
+    revocations?.onChange(() => this.#connections.forEach((_, socket) => this.closeIfRevoked(socket)));
     this.#tls = tls;
   }
 
@@ -50,6 +54,14 @@ export class PeerTrust {
     socket.once("close", () => this.#connections.delete(socket));
     if (this.#issuerOf(peer) === undefined) socket.destroy();
     return !socket.destroyed;
+  }
+
+  /** Returns whether the socket is closed. */
+  closeIfRevoked(socket: TLSSocket): boolean {
+    const { peer } = this.#connections.get(socket)!;
+    if (this.#revocations?.has(commonNameOf(peer), peer))
+      socket.destroy(new Error("the peer was removed from the cluster"));
+    return socket.destroyed;
   }
 
   /** Call this once the connection carries frames. */
