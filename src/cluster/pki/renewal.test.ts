@@ -8,18 +8,14 @@ import { connect, createServer as createTlsServer } from "node:tls";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { CurrentPki } from "./current-pki.ts";
-import { readAuthorities } from "./key-state.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
-import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
-import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { daysLeft, expiryWarnings } from "./certificates.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
 import { ensureNodePki } from "./pki.ts";
 import { SimulatedTime } from "#sim/simulated-time.ts";
-import { startNodeEtcdApi } from "#main/components/etcd-api.ts";
 import { scheduleRenewal } from "./renewal-schedule.ts";
 import { apiChain, renewNodeCertificates } from "./renewal.ts";
 
@@ -85,37 +81,6 @@ test("reissues a key and a certificate that do not match", async (t) => {
   assert.equal(readFileSync(agentKey, "utf8"), agent.key);
 });
 
-test("the etcd API serves its renewed certificate", async (t) => {
-  const startMs = Date.now();
-  const { dataDir, identity } = await newNode(t, await freePort());
-  const replica = {
-    backend: new MemoryBackend(),
-    clusterId: "1",
-    transferLeadership: async () => undefined,
-    backup: async () => Promise.reject(new Error("unexpected backup request")),
-    metrics: async () => "",
-  };
-  const etcdApi = await startNodeEtcdApi({
-    dataDir,
-    identity,
-    secrets: async () => ({ authorities: readAuthorities(dataDir) }),
-    replica,
-    logger: silentLogger,
-  });
-  t.after(() => etcdApi.close());
-  const port = identity.settings.etcdApiPort ?? 0;
-  const client = {
-    cert: readFileSync(join(dataDir, "etcd", "client.crt"), "utf8"),
-    key: readFileSync(join(dataDir, "etcd", "client.key"), "utf8"),
-  };
-  const before = await servedCertificate(port, client);
-  assert.equal(await etcdApi.renew(startMs + 100 * dayMs), false);
-  assert.equal(await etcdApi.renew(startMs + 300 * dayMs), true);
-  const after = await servedCertificate(port, client);
-  assert.notEqual(after, before);
-  assert.ok(daysLeft(after, startMs + 300 * dayMs) > 360);
-});
-
 test("warns a year before a CA expires", async (t) => {
   const startMs = Date.now();
   const { dataDir, identity } = await newNode(t);
@@ -156,25 +121,21 @@ test("checks certificates daily, even after a failure", async () => {
   assert.deepEqual(checks, [0, 1, 2, 3]);
 });
 
-async function newNode(
-  t: TestContext,
-  etcdApiPort?: number,
-): Promise<{ dataDir: string; identity: NodeIdentity }> {
+async function newNode(t: TestContext): Promise<{ dataDir: string; identity: NodeIdentity }> {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-renewal-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   const ports = { api: 16443, peer: 19001, agent: 10250 };
-  const settings = { ...defaultSettings, ...(etcdApiPort === undefined ? {} : { etcdApiPort }) };
   const identity = await createCluster(
     { dataDir, name: "n1", address: "127.0.0.1", failureDomain: "", ports },
-    settings,
+    defaultSettings,
   );
   return { dataDir, identity };
 }
 
 /** Returns the certificate (PEM) that a listener presents. It is not verified, because it may not be valid yet. */
-async function servedCertificate(port: number, client?: { cert: string; key: string }): Promise<string> {
+async function servedCertificate(port: number): Promise<string> {
   return new Promise((resolve, reject) => {
-    const socket = connect({ host: "127.0.0.1", port, rejectUnauthorized: false, ...client });
+    const socket = connect({ host: "127.0.0.1", port, rejectUnauthorized: false });
     socket.once("error", reject);
     socket.once("secureConnect", () => {
       resolve(socket.getPeerX509Certificate()?.toString() ?? "");

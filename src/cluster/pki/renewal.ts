@@ -15,7 +15,6 @@ export interface NodeRenewalOptions {
   dataDir: string;
   identity: NodeIdentity;
   currentPki: CurrentPki;
-  etcdApi?: { renew(nowMs: number): Promise<boolean> };
 }
 
 const leaves = ["apiServer", "apiClient", "agent", "peer", "admin"] as const;
@@ -50,14 +49,14 @@ export async function renewNodeCertificates(
   nowMs: number,
   force = false,
 ): Promise<string[]> {
-  const { currentPki, etcdApi } = options;
+  const { currentPki } = options;
   const next = await ensureNodePki(options.dataDir, options.identity, nowMs, force);
   const renewed: string[] = leaves.filter(
     (leaf) => next[leaf].certificate !== currentPki.pki[leaf].certificate,
   );
   const hasAdvanced = isBefore(currentPki.pki.trust.position, next.trust.position);
   if (renewed.length > 0 || hasAdvanced || !currentPki.isInstalled) await currentPki.replace(next);
-  return (await etcdApi?.renew(nowMs)) === true ? [...renewed, "etcdApi"] : renewed;
+  return renewed;
 }
 
 /** Returns the serving chain. It includes the CA certificate, so that a joining node can check its fingerprint. */

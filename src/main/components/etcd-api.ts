@@ -6,10 +6,13 @@ import { join } from "node:path";
 import { processFamilies } from "#apiserver/server/metrics/process.ts";
 import { formatExposition } from "#lib/base/exposition.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import type { Logger } from "#lib/base/ports.ts";
-import { systemClock } from "#lib/async/system-clock.ts";
+import type { Clock, Logger } from "#lib/base/ports.ts";
+import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
+import { StatusError } from "#lib/base/errors.ts";
 import type { EtcdPki } from "#cluster/pki/etcd-pki.ts";
-import { ensureEtcdPki } from "#cluster/pki/etcd-pki.ts";
+import { generationOf } from "#cluster/pki/authorities.ts";
+import type { CurrentPki } from "#cluster/pki/current-pki.ts";
+import { scheduleRenewal } from "#cluster/pki/renewal-schedule.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { wildcardAddress } from "#kube/kinds/ip-families.ts";
@@ -21,8 +24,10 @@ import { version } from "#lib/base/version.ts";
 export interface NodeEtcdApiOptions {
   dataDir: string;
   identity: NodeIdentity;
+  currentPki: CurrentPki;
   secrets: BackupOptions["secrets"];
   replica: Pick<ReplicaHandle, "backend" | "clusterId" | "transferLeadership" | "backup" | "metrics">;
+  clock: Clock;
   logger: Logger;
 }
 
@@ -33,36 +38,61 @@ export function etcdEndpoint(identity: NodeIdentity): string | undefined {
 }
 
 export interface NodeEtcdApi extends Component {
-  /**
-   * Renews the certificates that are due. Returns true if the server certificate changed, which restarts the listener.
-   */
-  renew(nowMs: number): Promise<boolean>;
+  warnings(): string[];
 }
+
+/** The certificates of a listener, and the generation of the cluster's keys that they belong to. */
+type ServedPki = EtcdPki & { generation: number };
+
+const storedKeyWarning =
+  'an earlier release stored the CA key of the etcd API in the datastore, where witnesses can read it: run "trivet rotate-keys" to replace it';
 
 /** Does nothing if the etcd API is disabled. Requires a datastore leader. */
 export async function startNodeEtcdApi(options: NodeEtcdApiOptions): Promise<NodeEtcdApi> {
-  const { dataDir, identity, replica } = options;
+  const { dataDir, identity, replica, currentPki, clock, logger } = options;
   const { name, address, settings } = identity;
   const port = settings.etcdApiPort;
-  if (port === undefined) return { renew: async () => false, close: async () => undefined };
+  if (port === undefined) return { warnings: () => [], close: async () => undefined };
+  const { ensureEtcdPki } = await import("#cluster/pki/etcd-pki.ts");
   const hosts = [name, "localhost", "127.0.0.1", ...(address === "127.0.0.1" ? [] : [address])];
-  const ensurePki = (nowMs: number): Promise<EtcdPki> =>
-    ensureEtcdPki(replica.backend, join(dataDir, "etcd"), hosts, nowMs);
-  let pki = await ensurePki(systemClock.nowMs());
-  let listener = await listen(options, port, pki);
+  const pkiOptions = { backend: replica.backend, directory: join(dataDir, "etcd"), hosts };
+  const mutex = new KeyedMutex();
+  let serving: { pki: ServedPki; listener: Component } | undefined;
+  const isOutdated = () => serving?.pki.generation !== generationOf(currentPki.pki.trust.settled);
+
+  async function stop(): Promise<void> {
+    await serving?.listener.close();
+    serving = undefined;
+  }
+  const renew = () =>
+    mutex.runExclusive(name, async () => {
+      // The clients of a retired CA are disconnected even if no new certificate can be issued.
+      if (isOutdated()) await stop();
+      const { settled } = currentPki.pki.trust;
+      const pki = {
+        ...(await ensureEtcdPki(pkiOptions, settled, clock.nowMs())),
+        generation: generationOf(settled),
+      };
+      if (pki.server.certificate === serving?.pki.server.certificate) return [];
+      await stop();
+      serving = { pki, listener: await listen(options, port, pki) };
+      return ["etcdApi"];
+    });
+
+  const unsubscribe = currentPki.onChange(() => isOutdated() && renew());
+  await renew();
+  const schedule = scheduleRenewal({ clock, logger, renew });
   return {
-    async renew(nowMs) {
-      const next = await ensurePki(nowMs);
-      if (next.server.certificate === pki.server.certificate) return false;
-      await listener.close();
-      listener = await listen(options, port, (pki = next));
-      return true;
+    warnings: () => (serving?.pki.isKeyStored ? [storedKeyWarning] : []),
+    async close() {
+      unsubscribe();
+      await schedule.close();
+      await mutex.runExclusive(name, stop);
     },
-    close: () => listener.close(),
   };
 }
 
-async function listen(options: NodeEtcdApiOptions, port: number, pki: EtcdPki): Promise<Component> {
+async function listen(options: NodeEtcdApiOptions, port: number, pki: ServedPki): Promise<Component> {
   const { identity, replica, logger } = options;
   const { address } = identity;
   const { startEtcdApi } = await import("#datastore/etcd/server.ts");
@@ -77,7 +107,7 @@ async function listen(options: NodeEtcdApiOptions, port: number, pki: EtcdPki): 
       member.apiAddress === "" ? [] : [`https://${member.address.replace(/:\d+$/, "")}:${port}`],
     maintenance: {
       transferLeadership: (id) => replica.transferLeadership(id),
-      backup: () => streamBackup(options),
+      backup: () => streamBackup(options, pki),
       metrics: async () => formatExposition(processFamilies()) + (await replica.metrics()),
     },
     logger,
@@ -85,17 +115,21 @@ async function listen(options: NodeEtcdApiOptions, port: number, pki: EtcdPki): 
 }
 
 /** Streams a snapshot in the format of "trivet backup", so that "trivet restore" accepts it. */
-async function* streamBackup(options: NodeEtcdApiOptions): AsyncGenerator<Uint8Array> {
-  const { identity, secrets, replica } = options;
+async function* streamBackup(options: NodeEtcdApiOptions, pki: ServedPki): AsyncGenerator<Uint8Array> {
+  const { identity, replica, clock } = options;
   const { info, chunks } = await replica.backup(false);
   const header = {
     trivet: version,
     node: identity.name,
-    timeMs: systemClock.nowMs(),
+    timeMs: clock.nowMs(),
     ...info,
     settings: identity.settings,
   };
-  yield* writeBackup(header, await secrets(false), chunks);
+  const secrets = await options.secrets(false);
+  // Calls have a grace period when the listener closes.
+  if (generationOf(secrets.authorities) !== pki.generation)
+    throw new StatusError("Unauthorized", "the CA of the client certificate has been retired");
+  yield* writeBackup(header, secrets, chunks);
 }
 
 /** Returns the first 16 hex digits of the cluster ID, ignoring hyphens. */

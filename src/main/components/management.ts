@@ -71,7 +71,7 @@ export function managementOptions(
       // Without a quorum, reading the Node would only delay the response.
       const ownNode = datastore.ready ? await readOwnNode() : undefined;
       const current = phase();
-      const { addons, backups } = current.services ?? {};
+      const { addons, backups, etcdApi } = current.services ?? {};
       const hasStarted = current.name === "running";
       const apiAddress = hasStarted ? current.apiAddress : undefined;
       const warnings = [
@@ -80,6 +80,7 @@ export function managementOptions(
         ...expiryWarnings(expiringAuthorities(certificates.pki), systemClock.nowMs()),
         ...(hasStarted ? current.rotation.warnings() : []),
         ...(await apiWarnings()),
+        ...(etcdApi?.warnings() ?? []),
         ...(addons?.warnings() ?? []),
       ];
       return {

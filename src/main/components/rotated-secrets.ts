@@ -1,5 +1,6 @@
 /** Lists what a key rotation replaces besides the CAs and the ServiceAccount key. Only a rotation loads this file. */
 import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.ts";
+import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import type { RotatedSecret } from "#cluster/rotation/secret.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ClusterServices, ControlPlaneContext } from "./context.ts";
@@ -15,7 +16,7 @@ export function nodeSecrets(node: ControlPlaneContext, api: NodeApi): RotatedSec
 
 /** The leader replaces these secrets in this order, after the nodes have replaced theirs. */
 export function clusterSecrets(
-  _node: ControlPlaneContext,
+  node: ControlPlaneContext,
   api: NodeApi,
   services: ClusterServices,
 ): RotatedSecret[] {
@@ -23,6 +24,7 @@ export function clusterSecrets(
     // This step is first, because later steps write Secrets.
     { name: "encryption key", replace: () => replaceDataKey(api.encryption) },
     { name: "encryption of stored Secrets", replace: () => rewriteSecrets(api.encryption) },
+    { name: "etcd API CA", replace: () => deleteStoredEtcdAuthority(node.replica.backend) },
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.useNewKeys() },
   ];

@@ -48,8 +48,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   const addonsStarted = Promise.withResolvers<void>();
   const api = await startApiServer(node, () => phase, addonsStarted.promise);
   void maintainKubeconfigs(node, api.url);
-  const etcdApi = { renew: async (nowMs: number) => (await phase.services?.etcdApi.renew(nowMs)) === true };
-  const renew = createNodeRenewer({ ...node, etcdApi });
+  const renew = createNodeRenewer(node);
   const rotation = startKeyRotation(node, api, renew);
   let components = (await needsEarlyKubelet(node, api)) ? await startLocalNode(node, api) : undefined;
   await api.server.ready();
@@ -121,7 +120,10 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const backups = identity.settings.datastore
     ? undefined
     : lifecycle.add("scheduled backups", startBackups(api.server, backupOptions));
-  const etcdApi = lifecycle.add("etcd API", await startNodeEtcdApi({ ...node, secrets: api.secrets }));
+  const etcdApi = lifecycle.add(
+    "etcd API",
+    await startNodeEtcdApi({ ...node, secrets: api.secrets, clock: systemClock }),
+  );
   // Earlier in startup, only administrators can read the status. This route lets RBAC grant it to dashboard users.
   api.server.addRoute({ prefix: "/trivet/v1/status", authorize: true, handler: api.adminManagement });
   const addons = lifecycle.add("add-ons", await startAddons(node, api, client));
