@@ -78,6 +78,8 @@ export interface AdmissionOptions {
   authorities: Authorities;
   settings: ClusterSettings;
   version: string;
+  /** Returns true while this node can still return to its previous release. */
+  mayRollBack(): boolean;
   nowMs(): number;
 }
 

@@ -6,6 +6,7 @@ import { admitNode } from "./admission.ts";
 import { fingerprint } from "#cluster/pki/certificates.ts";
 import { requireAvailableNode } from "./former-member.ts";
 import { claimName, nameTakenError, releaseName } from "./name-claims.ts";
+import { sealProofKey } from "./proof-keys.ts";
 import { encode, readStored } from "#cluster/state/stored-json.ts";
 import type { TokenRecord } from "#cluster/state/token.ts";
 import {
@@ -19,7 +20,7 @@ import {
 import { parseJson } from "#lib/base/validate.ts";
 import type { JoinResponse, JoinRequest } from "./join-messages.ts";
 
-const tokenPrefix = "/trivet/join-tokens/";
+export const tokenPrefix = "/trivet/join-tokens/";
 const ttlSecondsMax = 7 * 24 * 3600;
 /** An external etcd accepts 128 operations in a transaction by default. The next token removes the rest. */
 const maxRemovals = 100;
@@ -58,7 +59,7 @@ export async function registerChosenToken(
   options: AdmissionOptions,
   { id, secretHash, proofKey, role, isReusable, ttlSeconds }: v.InferOutput<typeof chosenTokenSchema>,
 ): Promise<IssuedToken> {
-  const token = { id, secretHash, proofKey, role, isReusable };
+  const token = { id, secretHash, proofKey: sealProofKey(options, proofKey), role, isReusable };
   return storeToken(options, { ...token, usedBy: "", expiresAtMs: options.nowMs() + ttlSeconds * 1000 });
 }
 

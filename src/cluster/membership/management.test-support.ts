@@ -19,6 +19,7 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
     nowMs: 1000,
     members,
     failAdd: false,
+    mayRollBack: false,
     hasQuorum: true,
     voters: 3,
     taints: [] as NodeTaint[],
@@ -29,6 +30,7 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
     authorities,
     settings,
     version: "1",
+    mayRollBack: () => state.mayRollBack,
     nowMs: () => state.nowMs,
     status: () => Promise.resolve({ ready: true }),
     nodes: {
@@ -117,7 +119,14 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
 interface Cluster {
   call<T>(method: string, path: string, body?: unknown, user?: HttpUser, query?: string): Promise<T>;
   createJoinRequest(role?: string): Promise<JoinRequest>;
-  state: { nowMs: number; failAdd: boolean; hasQuorum: boolean; voters: number; taints: NodeTaint[] };
+  state: {
+    nowMs: number;
+    failAdd: boolean;
+    mayRollBack: boolean;
+    hasQuorum: boolean;
+    voters: number;
+    taints: NodeTaint[];
+  };
   handler: HttpHandler;
   options: ManagementOptions;
   backend: MemoryBackend;

@@ -24,6 +24,7 @@ import {
 } from "./join-tokens.ts";
 import { noQuorumError } from "#cluster/state/no-quorum.ts";
 import { changeTaints, taintChangeSchema } from "#cluster/state/node-taints.ts";
+import { sealProofKey } from "./proof-keys.ts";
 import { admitBySharedToken, createTokenProof } from "./shared-admission.ts";
 import {
   changeSharedTokens,
@@ -73,7 +74,9 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
     return registerChosenToken(options, parseBody(chosenTokenSchema, request));
   if (path === "shared-tokens" && ["GET", "POST"].includes(request.method)) {
     if (request.method === "POST")
-      await changeSharedTokens(options.backend, parseBody(sharedTokenChangeSchema, request));
+      await changeSharedTokens(options.backend, parseBody(sharedTokenChangeSchema, request), (key) =>
+        sealProofKey(options, key),
+      );
     return { tokens: await listSharedTokens(options.backend) };
   }
   if (path === "voters" && request.method === "POST") {

@@ -9,6 +9,7 @@ import { admitNode } from "./admission.ts";
 import { requireAvailableNode } from "./former-member.ts";
 import { findChosenToken } from "./join-tokens.ts";
 import { claimName, nameTakenError } from "./name-claims.ts";
+import { openProofKey } from "./proof-keys.ts";
 import type { ProofResponse, ProofRequest } from "./shared-token.ts";
 import { findSharedToken, computeProof, unknownSharedTokenError } from "./shared-token.ts";
 import { matchesSecret } from "#cluster/state/token.ts";
@@ -20,9 +21,11 @@ export async function createTokenProof(
   options: AdmissionOptions,
   { tokenId, nonce, isChosen }: ProofRequest,
 ): Promise<ProofResponse> {
-  const { proofKey } = await (isChosen
+  const stored = await (isChosen
     ? findChosenToken(options, tokenId)
     : findSharedToken(options.backend, tokenId));
+  const proofKey = openProofKey(options, stored.proofKey);
+  if (proofKey === undefined) throw unknownSharedTokenError();
   const authorityCertificate = options.authorities.cluster.certificate;
   return { authorityCertificate, proof: computeProof(proofKey, nonce, authorityCertificate) };
 }

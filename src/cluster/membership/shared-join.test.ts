@@ -13,6 +13,7 @@ import { postToCluster } from "./join-client.ts";
 import { admin, createTestCluster } from "./management.test-support.ts";
 import { apiServerName } from "#cluster/pki/pki.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
+import { retireJoinTokens } from "./retired-tokens.ts";
 import type { SharedJoinOptions } from "./shared-join.ts";
 import { joinBySharedToken } from "./shared-join.ts";
 import { deriveSharedToken, toStoredToken } from "./shared-token.ts";
@@ -82,6 +83,31 @@ test("nodes wait until the cluster has a token, which admits many nodes until it
   await tokens({ revoke: [token.id, workerToken.id] });
   await assert.rejects(machine("n4"), { reason: "Unauthorized" });
   await assert.rejects(call("POST", "shared-tokens", { set }), /403/);
+});
+
+test("a key rotation revokes all join tokens, and an old token file cannot bring its token back", async (t) => {
+  const { machine, tokens, call, backend, createJoinRequest } = await startServer(t);
+  await tokens({ set });
+  const singleUse = await createJoinRequest();
+  await retireJoinTokens(backend);
+  await retireJoinTokens(backend);
+  await assert.rejects(call("POST", "join", singleUse), /401/);
+  await assert.rejects(tokens({ set, revoke: [token.id] }), /a key rotation has revoked/);
+  await assert.rejects(machine("n2"), { reason: "Unauthorized" });
+  const next = deriveSharedToken("after the rotation");
+  await tokens({ set: { "control-plane": toStoredToken(next) } });
+  await machine("n2", { token: next })();
+});
+
+test("a proof key is stored in plaintext only while an earlier release may have to read it", async (t) => {
+  for (const mayRollBack of [false, true]) {
+    const { machine, tokens, backend, state } = await startServer(t);
+    state.mayRollBack = mayRollBack;
+    await tokens({ set });
+    const { kvs } = await backend.range({ key: "\0", end: "\0" });
+    assert.equal(Buffer.concat(kvs.map(({ value }) => value)).includes(token.proofKey), mayRollBack);
+    await machine("n2")();
+  }
 });
 
 test("a worker token admits only workers, which receive no datastore credentials", async (t) => {

@@ -10,7 +10,8 @@ import { createHmac, scryptSync } from "node:crypto";
 import * as v from "valibot";
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
-import { updateStored, readStored } from "#cluster/state/stored-json.ts";
+import { tryParseJson } from "#lib/base/validate.ts";
+import { encode, updateStored, readStored } from "#cluster/state/stored-json.ts";
 import { hashSecret } from "#cluster/state/token.ts";
 
 export interface SharedToken {
@@ -51,6 +52,9 @@ export const proofResponseSchema = v.object({
 export type ProofResponse = v.InferOutput<typeof proofResponseSchema>;
 
 const key = "/trivet/shared-tokens";
+/** The IDs of the tokens that key rotations have revoked. The nodes' token files still contain these tokens. */
+const retiredKey = "/trivet/retired-shared-tokens";
+const retiredSchema = v.array(v.string());
 
 /** Deliberately slow, because anyone who sees the ID can test guesses against it. */
 export function deriveSharedToken(text: string): SharedToken {
@@ -102,15 +106,47 @@ export async function listSharedTokens(backend: Backend): Promise<{ role: Shared
 export async function changeSharedTokens(
   backend: Backend,
   { set, revoke = [] }: SharedTokenChange,
+  sealProofKey: (proofKey: string) => string,
 ): Promise<void> {
   const isWellFormed = ({ id, secretHash, proofKey }: StoredToken): boolean =>
     /^[0-9a-f]{16}( [0-9a-f]{64}){2}$/.test(`${id} ${secretHash} ${proofKey}`);
   if (!withRoles(set ?? {}).every(isWellFormed))
     throw new StatusError("BadRequest", "a token's id, secretHash or proofKey is malformed");
+  const retired = await readStored(backend, retiredKey, retiredSchema);
+  const revived = withRoles(set ?? {}).find(({ id }) => retired?.includes(id));
+  if (revived !== undefined)
+    throw new StatusError(
+      "Forbidden",
+      `a key rotation has revoked the ${revived.role} token ${revived.id}: write a new one to its file with "trivet token generate"`,
+    );
   await updateStored(backend, key, storedTokensSchema, (current) => ({
     ...Object.fromEntries(Object.entries(current ?? {}).filter(([, { id }]) => !revoke.includes(id))),
-    ...Object.fromEntries(withRoles(set ?? {}).map(({ role, ...token }) => [role, token])),
+    ...Object.fromEntries(
+      withRoles(set ?? {}).map(({ role, ...token }) => [
+        role,
+        { ...token, proofKey: sealProofKey(token.proofKey) },
+      ]),
+    ),
   }));
+}
+
+/** Revokes all tokens for good. A malformed record is replaced, so that it cannot block a key rotation. */
+export async function retireSharedTokens(backend: Backend): Promise<void> {
+  const [stored] = (await backend.range({ key })).kvs;
+  if (stored === undefined) return;
+  const [retired] = (await backend.range({ key: retiredKey })).kvs;
+  const ids = [
+    ...((retired && tryParseJson(retiredSchema, retired.value)) ?? []),
+    ...withRoles(tryParseJson(storedTokensSchema, stored.value) ?? {}).map(({ id }) => id),
+  ];
+  await backend.transact({
+    compare: [],
+    success: [
+      { type: "put", key: retiredKey, value: encode(ids) },
+      { type: "put", key, value: encode({}) },
+    ],
+    failure: [],
+  });
 }
 
 function withRoles(tokens: StoredTokens): (StoredToken & { role: SharedTokenRole })[] {

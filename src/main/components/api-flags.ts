@@ -9,7 +9,6 @@ import type { Encryption } from "#apiserver/encryption/encryption.ts";
 import { KeyFiles } from "#apiserver/encryption/own/key-files.ts";
 import { ConfigReloader } from "#kube/config-file/reloader.ts";
 import type { ReloaderOptions } from "#kube/config-file/reloader.ts";
-import type { Logger } from "#lib/base/ports.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
@@ -48,17 +47,19 @@ export function createApiFiles(
 export async function startNodeAuthentication(
   { flags, reloader }: ApiFiles,
   issuer: string,
-  logger: Logger,
+  { currentPki, logger }: ControlPlaneContext,
 ): Promise<ConfiguredAuth | undefined> {
   const {
     "authentication-token-webhook-config-file": kubeconfig,
     "authentication-token-webhook-version": version,
     "authentication-token-webhook-cache-ttl": cacheSeconds,
   } = flags;
+  // A key rotation deletes the bootstrap tokens only after it has retired the other credentials.
+  const areTokensValid = () => !["retire", "rekey"].includes(currentPki.pki.trust.position.phase);
   const settings = {
     authenticationFile: flags["authentication-config"],
     authorizationFile: flags["authorization-config"],
-    bootstrapTokens: flags["enable-bootstrap-token-auth"],
+    bootstrapTokens: flags["enable-bootstrap-token-auth"] ? areTokensValid : undefined,
     webhook: kubeconfig === undefined ? undefined : { kubeconfig, version, cacheMs: cacheSeconds * 1000 },
   };
   if (!Object.values(settings).some(Boolean)) return undefined;

@@ -78,7 +78,7 @@ export async function startApiServer(
     ...nodeOptions(node, files, verifyNode),
     backend: encryption.backend,
     auditor: audit.auditor,
-    signOn: await startNodeAuthentication(files, tokenIssuer(identity.settings), logger),
+    signOn: await startNodeAuthentication(files, tokenIssuer(identity.settings), node),
     resourcesAdded: addonsStarted,
     extraAdmission: [settingsWarnings, trivetConfigMaps(rules, undoManager)],
     checkEviction: checkLastCopies,

@@ -3,11 +3,13 @@
  * changes, certificate renewal and failover tests (`trivet drill`). Most are delegated to `replica`, this node's member
  * of the Raft datastore.
  */
+import { existsSync } from "node:fs";
 import type { AddonHost } from "#addons/manager/host.ts";
 import type { ManagementOptions } from "#cluster/membership/management.ts";
 import { createNodeDirectory } from "#cluster/membership/node-directory.ts";
 import { expiryWarnings } from "#cluster/pki/certificates.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
+import { nodePaths } from "#cluster/state/paths.ts";
 import { memberWarnings } from "#datastore/replica/roles/member-warnings.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -44,6 +46,7 @@ export function managementOptions(
     nodes,
     settings: identity.settings,
     version,
+    mayRollBack: () => existsSync(nodePaths(node.dataDir).previousRelease),
     nowMs: () => systemClock.nowMs(),
     membership: {
       members: async () => (await replica.status()).members,

@@ -1,6 +1,7 @@
 /** Lists what a key rotation replaces besides the CAs and the ServiceAccount key. Only a rotation loads this file. */
 import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.ts";
 import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
+import { deleteBootstrapTokens, retireJoinTokens } from "#cluster/membership/retired-tokens.ts";
 import type { RotatedSecret } from "#cluster/rotation/secret.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ClusterServices, ControlPlaneContext } from "./context.ts";
@@ -25,6 +26,8 @@ export function clusterSecrets(
     { name: "encryption key", replace: () => replaceDataKey(api.encryption) },
     { name: "encryption of stored Secrets", replace: () => rewriteSecrets(api.encryption) },
     { name: "etcd API CA", replace: () => deleteStoredEtcdAuthority(node.replica.backend) },
+    { name: "join tokens", replace: () => retireJoinTokens(node.replica.backend) },
+    { name: "bootstrap tokens", replace: () => deleteBootstrapTokens(services.client) },
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.useNewKeys() },
   ];

@@ -214,7 +214,8 @@ test("token webhook results are cached, and a malformed response authenticates n
 });
 
 test("a bootstrap token is valid only if its Secret allows it", async (t) => {
-  const { send, review } = await serverWith(t, { bootstrapTokens: true });
+  let areAccepted = true;
+  const { send, review } = await serverWith(t, { bootstrapTokens: () => areAccepted });
   await send("POST", "/api/v1/namespaces", { metadata: { name: "kube-system" } });
   const secrets = "/api/v1/namespaces/kube-system/secrets";
   const good = {
@@ -245,4 +246,6 @@ test("a bootstrap token is valid only if its Secret allows it", async (t) => {
     { "auth-extra-groups": "system:masters" },
   ])
     assert.deepEqual(await userWith(data), {});
+  areAccepted = false;
+  assert.deepEqual(await userWith({}), {});
 });

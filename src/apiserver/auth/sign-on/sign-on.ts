@@ -26,7 +26,8 @@ export interface AuthSettings {
   authenticationFile?: string | undefined;
   authorizationFile?: string | undefined;
   webhook?: Omit<TokenWebhookOptions, "audience"> | undefined;
-  bootstrapTokens?: boolean | undefined;
+  /** Returns whether bootstrap tokens are accepted now. */
+  bootstrapTokens?: (() => boolean) | undefined;
 }
 
 export interface AuthOptions {
@@ -55,7 +56,7 @@ export async function startConfiguredAuth(
         issuer,
         observer,
         (token) =>
-          (bootstrapTokens && bootstrapUser(registry, token, clock.nowMs())) ||
+          (bootstrapTokens?.() && bootstrapUser(registry, token, clock.nowMs())) ||
           authentication.jwt?.userOf(token),
       ),
       ...remote,
