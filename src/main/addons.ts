@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import type { AddonServer } from "#addons/manager/addon.ts";
 import type { AddonCheck } from "#addons/readiness/check.ts";
-import { clusterTls } from "#cluster/pki/renewal.ts";
+import { apiChain, clusterTls } from "#cluster/pki/renewal.ts";
 import { type NodePaths, nodePaths } from "#cluster/state/paths.ts";
 import type { Controller } from "#control-plane/controllers/controller.ts";
 import type { ApiClient, Informer } from "#kube/client/types.ts";
@@ -100,8 +100,12 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
         nodeName: identity.name,
         address: identity.address,
         dir: join(dataDir, "registry"),
-        serverCertificates: () => clusterTls(currentPki.pki, "apiServer"),
+        serverCertificates: () => ({
+          ...clusterTls(currentPki.pki, "apiServer"),
+          cert: apiChain(currentPki.pki),
+        }),
         clientCertificates: () => clusterTls(currentPki.pki, "apiClient"),
+        onCertificatesChange: (install) => currentPki.onChange(install),
         verifyNode,
         client,
         clock: systemClock,

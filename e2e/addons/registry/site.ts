@@ -74,7 +74,11 @@ export async function startSite(context: TestContext) {
       status,
     });
     const dir = join(root, nodeName);
-    const keys = { serverCertificates: () => adminCertificates, clientCertificates: () => adminCertificates };
+    const keys = {
+      onCertificatesChange: () => () => undefined,
+      serverCertificates: () => adminCertificates,
+      clientCertificates: () => adminCertificates,
+    };
     const registry = new Registry({ nodeName, address, dir, client, clock, logger, ...keys });
     const as = (login: object) =>
       new RegistryClient(nodeName, { host: address, port: registryPort, ca: adminCertificates.ca, ...login });

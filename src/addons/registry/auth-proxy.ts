@@ -7,18 +7,21 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer } from "node:https";
 import type { TLSSocket } from "node:tls";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { replaceableCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
 import { authenticate, nodeNameIn } from "./access.ts";
 import type { Accounts } from "./access.ts";
-import type { Certificates, RegistryContext } from "./context.ts";
+import type { RegistryContext } from "./context.ts";
 import { idleTimeoutMs } from "./registry-client.ts";
 import { forward, forwardPush } from "./forward.ts";
 import { listen } from "./listener.ts";
 import type { ImageStore } from "./store.ts";
 
-export interface AuthProxyOptions extends Pick<RegistryContext, "verifyNode"> {
+export interface AuthProxyOptions extends Pick<
+  RegistryContext,
+  "serverCertificates" | "onCertificatesChange" | "verifyNode"
+> {
   address: string;
-  certificates: () => Certificates;
   accounts: Accounts;
   store: ImageStore;
   /** Throws unless this node accepts pushes. */
@@ -32,10 +35,10 @@ const handshakeTimeoutMs = 20_000;
 const errorCodes: Record<number, string> = { 401: "UNAUTHORIZED", 403: "DENIED", 503: "UNAVAILABLE" };
 
 /** Starts listening, and returns a function that closes the server. */
-export function startAuthProxy(options: AuthProxyOptions): Promise<() => void> {
-  let current = options.certificates();
+export async function startAuthProxy(options: AuthProxyOptions): Promise<() => void> {
+  const initial = options.serverCertificates();
   const server = createServer({
-    ...current,
+    ...initial,
     ...strongTls,
     requestCert: true,
     rejectUnauthorized: false,
@@ -45,15 +48,17 @@ export function startAuthProxy(options: AuthProxyOptions): Promise<() => void> {
     requestTimeout: 0,
   });
   server.setTimeout(idleTimeoutMs);
-  server.prependListener("connection", () => {
-    if (options.certificates().cert === current.cert) return;
-    current = options.certificates();
-    server.setSecureContext({ ...current, ...strongTls });
-  });
+  const setCredentials = replaceableCredentials(server, initial.ca);
   server.on("request", (request, response) => {
     handle(options, request, response).catch((error: unknown) => sendError(request, response, error));
   });
-  return listen(server, options.address);
+  const unsubscribe = options.onCertificatesChange(() => setCredentials(options.serverCertificates()));
+  try {
+    return await listen(server.once("close", unsubscribe), options.address);
+  } catch (error) {
+    unsubscribe();
+    throw error;
+  }
 }
 
 async function handle(

@@ -2,12 +2,7 @@
 import type { TLSSocket } from "node:tls";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { Client } from "#kube/client/types.ts";
-
-export interface Certificates {
-  ca: string;
-  cert: string;
-  key: string;
-}
+import type { TlsCredentials } from "#lib/tls/credentials.ts";
 
 export interface RegistryContext {
   nodeName: string;
@@ -18,9 +13,11 @@ export interface RegistryContext {
    * Returns the API server's certificate, which covers the node and localhost. Do not cache it: certificates are
    * renewed.
    */
-  serverCertificates: () => Certificates;
+  serverCertificates: () => TlsCredentials;
   /** Returns a client certificate in the group system:masters. */
-  clientCertificates: () => Certificates;
+  clientCertificates: () => TlsCredentials;
+  /** Calls `install` after each renewal and in each phase of a key rotation. Returns a function that unsubscribes. */
+  onCertificatesChange: (install: () => void) => () => void;
   /** Rejects if the certificate of the named node is revoked. */
   verifyNode?: ((name: string, socket: TLSSocket) => Promise<void>) | undefined;
   client: Client;

@@ -13,6 +13,7 @@ import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
+import { unlessMissing } from "#addons/manager/custom/dynamic-client.ts";
 import { applyObjects } from "#addons/manager/objects.ts";
 import type { Accounts } from "./access.ts";
 import type { RegistryContext } from "./context.ts";
@@ -129,6 +130,11 @@ export class RegistryRecords implements Accounts {
       }
     }
   }
+}
+
+/** Also works while the add-on is disabled, which keeps its Secret. Creates none. */
+export async function replaceRegistryPasswords(client: Client): Promise<void> {
+  await unlessMissing(client.patch(core("secrets"), namespace, name, "merge", { data: newPasswords() }));
 }
 
 function newPasswords(): Record<RegistryUser, string> {

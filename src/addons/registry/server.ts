@@ -39,10 +39,8 @@ export async function startServer(
   const store = new ImageStore(dir, distribution.socket, clock);
   const primary = { ...context, records, store };
   const closeProxy = await startAuthProxy({
-    address: context.address,
-    certificates: context.serverCertificates,
+    ...context,
     accounts: records,
-    verifyNode: context.verifyNode,
     store,
     requirePrimary: () => requirePrimary(primary),
     runOperation: (name, query) => runOperation(primary, name, query),

@@ -2,6 +2,7 @@
 import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.ts";
 import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import { deleteBootstrapTokens, retireJoinTokens } from "#cluster/membership/retired-tokens.ts";
+import { replaceRegistryPasswords } from "#addons/registry/records.ts";
 import type { RotatedSecret } from "#cluster/rotation/secret.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ClusterServices, ControlPlaneContext } from "./context.ts";
@@ -28,6 +29,7 @@ export function clusterSecrets(
     { name: "etcd API CA", replace: () => deleteStoredEtcdAuthority(node.replica.backend) },
     { name: "join tokens", replace: () => retireJoinTokens(node.replica.backend) },
     { name: "bootstrap tokens", replace: () => deleteBootstrapTokens(services.client) },
+    { name: "registry passwords", replace: () => replaceRegistryPasswords(services.client) },
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.useNewKeys() },
   ];
