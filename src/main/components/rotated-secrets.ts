@@ -3,6 +3,7 @@ import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.t
 import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import { deleteBootstrapTokens, retireJoinTokens } from "#cluster/membership/retired-tokens.ts";
 import { replaceRegistryPasswords } from "#addons/registry/records.ts";
+import { replaceVolumeSecrets } from "#storage/replication/key-rotation.ts";
 import type { RotatedSecret } from "#cluster/rotation/secret.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ClusterServices, ControlPlaneContext } from "./context.ts";
@@ -30,6 +31,10 @@ export function clusterSecrets(
     { name: "join tokens", replace: () => retireJoinTokens(node.replica.backend) },
     { name: "bootstrap tokens", replace: () => deleteBootstrapTokens(services.client) },
     { name: "registry passwords", replace: () => replaceRegistryPasswords(services.client) },
+    {
+      name: "replication secrets",
+      replace: () => replaceVolumeSecrets(services.client, node.currentPki.pki.trust.position.generation),
+    },
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.useNewKeys() },
   ];

@@ -23,7 +23,7 @@ import { Recorder } from "#ops/undo/journal/recorder.ts";
 import { catchUpRoute } from "#ops/undo/journal/route.ts";
 import { journalDirectory } from "#ops/undo/journal/segments.ts";
 import { createDatastoreIdRoute } from "#cluster/recovery/recovery.ts";
-import { datastoreIdPath } from "#kube/kinds/storage/replicated-volume.ts";
+import { datastoreIdPath, volumeSecretPath } from "#kube/kinds/storage/replicated-volume.ts";
 import { startAddons } from "../components/addons.ts";
 import { startApiServer } from "../components/api-server.ts";
 import type { NodeApi } from "../components/api-server.ts";
@@ -102,6 +102,16 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const { backend } = api.encryption;
   const client = createComponentClient(api.adminHandler);
   api.server.addRoute({ prefix: datastoreIdPath, authorize: true, handler: createDatastoreIdRoute(replica) });
+  api.server.addRoute({
+    prefix: volumeSecretPath,
+    async handler(request) {
+      const { settled } = node.currentPki.pki.trust;
+      return (await import("#storage/replication/key-rotation.ts")).volumeSecretHandler(
+        client,
+        settled,
+      )(request);
+    },
+  });
   if (readRestoreMark(dataDir) !== undefined)
     await (await import("#cluster/rotation/follow.ts")).discardForeignRotation(dataDir, backend);
   await finishRestore(dataDir, backend, logger);

@@ -6,6 +6,7 @@ import { json } from "#addons/manager/route.ts";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { sleep } from "#lib/async/wait.ts";
 import { hasReason } from "#lib/base/errors.ts";
+import type { HttpRoute } from "#lib/base/http.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { datastoreIdPath } from "#kube/kinds/storage/replicated-volume.ts";
@@ -59,6 +60,10 @@ export class ReplicationTestCluster extends StorageTestCluster {
 
   node(name: string): FakeNode {
     return this.#nodes.getOrInsertComputed(name, () => new FakeNode(name));
+  }
+
+  addRoute(route: HttpRoute): void {
+    this.server.addRoute(route);
   }
 
   clientOfNode(name: string): ApiClient {

@@ -15,6 +15,11 @@ export const replicatedVolumeResource = {
 /** Returns `{ id }`. The datastore gets a new ID when it is restored or recovered, and so may have lost writes. */
 export const datastoreIdPath = "/trivet/v1/datastore-id";
 
+/** With the query `id`, returns `{ secret }` to the volume's two nodes. */
+export const volumeSecretPath = "/trivet/v1/volume-secret";
+/** A key rotation sets this annotation to its generation. Copies then connect with the secret from `volumeSecretPath`. */
+export const keyGenerationAnnotation = "storage.trivet.dev/key-generation";
+
 /** Its name is the volume's id, which is the last part of the CSI handle. */
 export interface ReplicatedVolume extends KubeObject {
   spec: {

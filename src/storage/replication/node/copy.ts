@@ -10,6 +10,7 @@ import { replicationPorts } from "#network/storage-ports/ports.ts";
 import { imageOf } from "#storage/local/node/image-files.ts";
 import { isOpen } from "#storage/local/node/store.ts";
 import type { Volume } from "#storage/local/node/volume-records.ts";
+import type { DerivedSecret } from "../client.ts";
 import type { LocalCopy, SavedState } from "../protocol/steps.ts";
 import { Exporter } from "../sharing/exporter.ts";
 import type { ExporterContext } from "../sharing/exporter.ts";
@@ -39,6 +40,8 @@ export class Copy {
   readonly #saving = new KeyedMutex();
   #drbd: DrbdDevice | undefined;
   #connectAttempts = 0;
+  /** The generation of the secret that this process last gave to DRBD. */
+  #keyGeneration: string | undefined;
   #failures = 0;
   #abandoning: Promise<void> | undefined;
 
@@ -118,11 +121,19 @@ export class Copy {
     this.error = `I/O error in ${this.#volume.directory}; check the disk and the kernel log`;
   }
 
-  async connect({ isStale }: { isStale: boolean }): Promise<void> {
+  async connect({ isStale }: { isStale: boolean }, derived: DerivedSecret | undefined): Promise<void> {
     await requireStorageGuard();
-    const { secret, peer } = await readCopyFile(this.#volume);
+    const { secret, peer } = { ...(await readCopyFile(this.#volume)), ...derived };
     await (await this.drbd()).connect({ local: this.#address, remote: peer?.address ?? "", secret, isStale });
     this.#connectAttempts++;
+    this.#keyGeneration = derived?.generation;
+  }
+
+  /** Stops waiting for the peer with the secret of another generation. The protocol then connects again. */
+  async dropOutdatedSecret(generation: string | undefined): Promise<void> {
+    if (generation === this.#keyGeneration) return;
+    if (readDrbdStatus()?.devices.get(this.minor)?.link === "Connecting")
+      await (await this.drbd()).disconnect();
   }
 
   async demote(): Promise<void> {

@@ -16,6 +16,8 @@ import { imageOf } from "#storage/local/node/image-files.ts";
 import { startNodeStorage } from "#storage/local/node/node-storage.ts";
 import { storeOf } from "#storage/local/node/removal.ts";
 import { readCopyFile, writeCopyFile } from "./copy-files.ts";
+import { Copy } from "./copy.ts";
+import type { CopyContext } from "./copy.ts";
 import { nodeHooks } from "./hooks.ts";
 import { shutDownCopies } from "./shut-down.ts";
 
@@ -23,8 +25,8 @@ const replicated = { metadata: { annotations: { [primaryAnnotation]: "n1" } } };
 const placement = { enforcement: "none", fsType: "ext4", overcommit: 2 } as const;
 
 /** Minor 0 is a primary, and the image of the volume "live" has a loop device. */
-function fakeHost(t: TestContext, packageDir: string): { isFrozen: boolean } {
-  const device = { isFrozen: false };
+function fakeHost(t: TestContext, packageDir: string): { isFrozen: boolean; link: string } {
+  const device = { isFrozen: false, link: "StandAlone" };
   const { readFileSync, existsSync } = fs;
   const { PATH } = process.env;
   const scripts = {
@@ -39,7 +41,7 @@ function fakeHost(t: TestContext, packageDir: string): { isFrozen: boolean } {
   }
   process.env["PATH"] = `${packageDir}/package/sbin:${PATH}`;
   const status = () =>
-    `version: 8.4.11\n 0: cs:StandAlone ro:Primary/Unknown ds:UpToDate/DUnknown   ${device.isFrozen ? "s" : "r"}-----\n ns:0 oos:0\n`;
+    `version: 8.4.11\n 0: cs:${device.link} ro:Primary/Unknown ds:UpToDate/DUnknown   ${device.isFrozen ? "s" : "r"}-----\n ns:0 oos:0\n`;
   t.mock.method(fs, "readFileSync", (path: string, encoding: "utf8") =>
     path === "/proc/drbd" ? status() : readFileSync(path, encoding),
   );
@@ -133,4 +135,26 @@ test("a reset records that it has abandoned a frozen device, which would otherwi
   device.isFrozen = true;
   await shutDownCopies(dataDir);
   assert.equal((await readCopyFile(await offline.get("a"))).isAbandoned, true);
+});
+
+test("a key rotation disconnects only a device that waits for its peer", async (t) => {
+  const { dataDir, offline, addCopy, device } = await setUp(t);
+  await addCopy("a", 0);
+  const context = {
+    nodeAddress: "192.0.2.1",
+    packageDir: dataDir,
+    programs: async () => ({}),
+  } as CopyContext;
+  const copy = new Copy(context, await offline.get("a"), 0);
+  t.mock.method(await copy.drbd(), "disconnect", async () => void (device.link = "StandAlone"));
+  for (const [generation, before, after] of [
+    [undefined, "WFConnection", "WFConnection"],
+    ["2", "Connected", "Connected"],
+    ["2", "SyncSource", "SyncSource"],
+    ["2", "WFConnection", "StandAlone"],
+  ] as const) {
+    device.link = before;
+    await copy.dropOutdatedSecret(generation);
+    assert.equal(device.link, after);
+  }
 });

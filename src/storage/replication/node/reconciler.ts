@@ -7,7 +7,7 @@ import { createInformer } from "#kube/client/informer.ts";
 import type { ApiClient, Informer } from "#kube/client/types.ts";
 import { replicatedVolumeResource, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume, ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
-import { findReplicatedVolume, readDatastoreId } from "../client.ts";
+import { findReplicatedVolume, keyGenerationOf, readDatastoreId, readDerivedSecret } from "../client.ts";
 import { reconcileCopy } from "../protocol/copy.ts";
 import { executeStep } from "../protocol/steps.ts";
 import type { Step, StepExecutor } from "../protocol/steps.ts";
@@ -126,6 +126,8 @@ export class CopyReconciler {
         hasChanged ||= !readOnlySteps.includes(next.value.name);
         next = steps.next(await executeStep(executor, next.value));
       }
+      if (!hasChanged && this.#informer.synced)
+        await copies.get(id)?.dropOutdatedSecret(keyGenerationOf(this.#informer.get(id)));
     } catch (error) {
       this.#recordError(id, error);
       throw error;
@@ -167,7 +169,7 @@ export class CopyReconciler {
       save: (change) => copy.save(change),
       attach: (options) => copy.attach(options),
       detach: () => copy.detach(),
-      connect: (options) => copy.connect(options),
+      connect: async (options) => copy.connect(options, await readDerivedSecret(client, volume!)),
       demote: () => copy.demote(),
       flush: () => copy.flush(),
       disconnect: async () => (await copy.drbd()).disconnect(),
