@@ -19,7 +19,7 @@ import type { SetupOutcome } from "#ops/setup/up.ts";
 import { importImages } from "./images.ts";
 import { MigrationError, step } from "./migration.ts";
 import type { Migration, MigrationRequest } from "./migration.ts";
-import { sealingKeyOf } from "./sealed-snapshot.ts";
+import { sealingKeysOf } from "./sealed-snapshot.ts";
 
 /** Returns the name of the future node, by the name of the source's node. */
 export function planReplacement(
@@ -52,7 +52,7 @@ export async function checkThisMachine(migration: Migration, plan: MigrationPlan
   requireSeparate(migration, [...installation.directories, ...plan.volumes.map(({ path }) => path)]);
   requireCgroups();
   requireDisk(dataDir);
-  await sealingKeyOf(migration);
+  await sealingKeysOf(migration);
   const outcome = await setUp(migration, true, (cause) =>
     plan.problems.push({
       objects: [],

@@ -5,7 +5,7 @@
 import { readFile } from "node:fs/promises";
 import { parseJson } from "#lib/base/validate.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
-import { readAuthorities } from "#cluster/pki/key-state.ts";
+import { readTrust } from "#cluster/pki/key-state.ts";
 import { clusterSnapshotSchema } from "#migration/objects/read-cluster.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { readSourceKubeconfig } from "#migration/objects/source-kubeconfig.ts";
@@ -16,13 +16,17 @@ import type { Migration } from "./migration.ts";
 import { migrationPaths } from "./state.ts";
 
 export async function saveSnapshot(migration: Migration, snapshot: ClusterSnapshot): Promise<void> {
-  const sealed = seal(await sealingKeyOf(migration), migration.state.id, snapshot);
+  const [key] = await sealingKeysOf(migration);
+  const sealed = seal(key!, migration.state.id, snapshot);
   await writeFileAtomic(migrationPaths(migration.dataDir).snapshot, sealed);
 }
 
 export async function loadSnapshot(migration: Migration): Promise<ClusterSnapshot> {
   const path = migrationPaths(migration.dataDir).snapshot;
-  const json = unseal(await sealingKeyOf(migration), migration.state.id, await readFile(path, "utf8"));
+  const sealed = await readFile(path, "utf8");
+  const json = (await sealingKeysOf(migration))
+    .map((key) => unseal(key, migration.state.id, sealed))
+    .find(Boolean);
   if (json === undefined)
     throw new MigrationError(
       `failed to decrypt ${path}: the file is corrupt or the credentials have changed, so the migration must be aborted`,
@@ -30,11 +34,16 @@ export async function loadSnapshot(migration: Migration): Promise<ClusterSnapsho
   return parseJson(clusterSnapshotSchema, json, path);
 }
 
-export async function sealingKeyOf({ dataDir, state }: Migration): Promise<string> {
-  if (!state.isSameMachine) return readAuthorities(dataDir).cluster.key;
+/** The first key seals, and each may open. */
+export async function sealingKeysOf({ dataDir, state }: Migration): Promise<string[]> {
+  if (!state.isSameMachine) {
+    const { sealingKeys, settled } = readTrust(dataDir);
+    // Release 0.3.0 seals with the CA key, which a key rotation deletes.
+    return [...sealingKeys, settled.cluster.key];
+  }
   const path = installationOf(state.distribution)!.kubeconfig;
   const { tls, headers } = await readSourceKubeconfig({ path }).credentials();
   const key = typeof tls.key === "string" ? tls.key : headers["authorization"];
   if (!key) throw new MigrationError(`${path} has neither a client key nor a token`);
-  return key;
+  return [key];
 }

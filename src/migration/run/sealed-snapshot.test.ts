@@ -1,0 +1,26 @@
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
+import { writeAuthorities } from "#cluster/pki/key-state.ts";
+import { writeFileAtomic } from "#lib/host/files.ts";
+import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
+import { seal } from "#ops/backup/seal.ts";
+import type { Migration } from "./migration.ts";
+import { loadSnapshot, saveSnapshot } from "./sealed-snapshot.ts";
+import { migrationPaths } from "./state.ts";
+
+test("a migration resumes after an upgrade from 0.3.0, and after a key rotation", async (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "trivet-snapshot-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const migration = { dataDir, state: { id: "1", isSameMachine: false } } as Migration;
+  const snapshot: ClusterSnapshot = { id: "source", version: "v1.36.0", enforcesRbac: true, objects: [] };
+  const first = await createAuthorities();
+  writeAuthorities(dataDir, first);
+  await writeFileAtomic(migrationPaths(dataDir).snapshot, seal(first.cluster.key, "1", snapshot));
+  await saveSnapshot(migration, await loadSnapshot(migration));
+  writeAuthorities(dataDir, await createSuccessor(first, 0));
+  assert.deepEqual(await loadSnapshot(migration), snapshot);
+});
