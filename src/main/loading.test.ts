@@ -54,6 +54,14 @@ test("a node starts without the code for sessions, logs and running pulls", () =
   );
 });
 
+test("a node starts without the code for users", () => {
+  const loaded = loadedBy(["./serve.ts", "./roles/control-plane.ts", "./components/node.ts"]);
+  assert.deepEqual(
+    loaded.filter((url) => /\/(cluster\/users\/|user-tokens|credential-leases)/.test(url)),
+    [],
+  );
+});
+
 test("a worker starts without API server modules, schemas or rarely used libraries", () => {
   const loaded = loadedBy([...commandLine, "./serve.ts", "./roles/worker.ts"]);
   const unwanted =

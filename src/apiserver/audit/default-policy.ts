@@ -17,6 +17,7 @@ export const defaultPolicy: Policy = {
     { level: "Metadata", resources: [{ resources: ["secrets"] }, { group: "rbac.authorization.k8s.io" }] },
     // A backup contains all Secrets.
     { level: "Metadata", nonResourceURLs: ["/trivet/v1/backup"] },
+    { level: "Metadata", verbs: ["post", "delete"], nonResourceURLs: ["/trivet/v1/users"] },
     // Record the request that turns this policy off.
     {
       level: "Metadata",

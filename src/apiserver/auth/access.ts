@@ -1,6 +1,7 @@
 /**
  * Builds a server's authenticator and authorizer from the built-in ones and those that the administrator configured.
  */
+import { userTokenPrefix } from "#kube/contracts/users.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
@@ -10,6 +11,7 @@ import { mastersAuthorizer, unionAuthorizer } from "./authorizer.ts";
 import type { Authorizer, LocalAuthorizer } from "./authorizer.ts";
 import { NodeAuthorizer } from "./node-authorizer.ts";
 import type { ServiceAccountTokens } from "./service-account-tokens.ts";
+import type { UserTokenOptions } from "./user-tokens.ts";
 
 export interface BuiltInAuthorizers {
   node: LocalAuthorizer;
@@ -18,7 +20,7 @@ export interface BuiltInAuthorizers {
 
 /** The authentication and authorization that an administrator configured. An instance belongs to one server. */
 export interface ConfiguredAuth {
-  /** Returns the token authenticators to try after service account tokens. */
+  /** Returns the token authenticators to try after the built-in ones. */
   tokens(registry: ResourceRegistry): TokenAuthenticator[];
   allowsAnonymous(path: string): boolean;
   authorizer: ((builtIn: BuiltInAuthorizers) => Authorizer) | undefined;
@@ -26,17 +28,33 @@ export interface ConfiguredAuth {
 }
 
 export function createAuthenticator(
-  registry: ResourceRegistry,
+  core: UserTokenOptions & { registry: ResourceRegistry },
   accounts: ServiceAccountTokens,
   configured?: ConfiguredAuth,
   verifyNode?: VerifyNode,
 ): Authenticator {
   return new Authenticator({
-    tokens: [accounts, ...(configured?.tokens(registry) ?? [])],
+    tokens: [
+      accounts,
+      lazyUserTokens(core, accounts.defaultAudiences),
+      ...(configured?.tokens(core.registry) ?? []),
+    ],
     audiences: accounts.defaultAudiences,
     allowsAnonymous: (path) => configured?.allowsAnonymous(path) ?? true,
     verifyNode,
   });
+}
+
+/** Loads the authenticator when the first user token arrives. */
+function lazyUserTokens(options: UserTokenOptions, apiAudiences: readonly string[]): TokenAuthenticator {
+  let loaded: Promise<TokenAuthenticator> | undefined;
+  return {
+    async authenticate(token, audiences) {
+      if (!token.startsWith(userTokenPrefix)) return undefined;
+      loaded ??= import("./user-tokens.ts").then(({ userTokens }) => userTokens(options, apiAudiences));
+      return (await loaded).authenticate(token, audiences);
+    },
+  };
 }
 
 export function createAuthorizer(

@@ -1,6 +1,6 @@
 /**
- * Authenticates a request by client certificate (verified by the listener) or by bearer token (from a service account
- * or a configured authenticator). A request with neither is anonymous.
+ * Authenticates a request by client certificate (verified by the listener) or by bearer token (from a service account,
+ * `trivet users` or a configured authenticator). A request with neither is anonymous.
  */
 import type { TLSSocket } from "node:tls";
 import type { Credential } from "#lib/base/credential.ts";

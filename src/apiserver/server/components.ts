@@ -82,7 +82,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     meter: new RequestMeter(),
     checkEviction: options.checkEviction,
   };
-  const authenticator = createAuthenticator(registry, tokens, options.signOn, options.verifyNode);
+  const authenticator = createAuthenticator(core, tokens, options.signOn, options.verifyNode);
   const flowControl = new FlowControlFilter(core, {
     maxInFlight: options.maxInFlight ?? { reading: 400, writing: 200 },
     isEnforced: options.enforcesFlowControl ?? true,

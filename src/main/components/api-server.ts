@@ -26,7 +26,7 @@ import { wildcardAddress } from "#kube/kinds/ip-families.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { formatExposition } from "#lib/base/exposition.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
+import type { HttpHandler, HttpRoute, HttpUser } from "#lib/base/http.ts";
 import { version } from "#lib/base/version.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import { createApiFiles, startNodeEncryption, startNodeAuthentication } from "./api-flags.ts";
@@ -89,6 +89,7 @@ export async function startApiServer(
       encryptionRoute(encryption),
       { prefix: "/trivet/v1/recovery", handler: createRecoveryRoute(replica) },
       auditAuthorsRoute(audit),
+      usersRoute(node, (request) => server.handler(request)),
     ],
     extraMetrics: async () =>
       formatExposition([...files.reloader.families(), encryption.transformer.family()]) +
@@ -119,6 +120,15 @@ export async function startApiServer(
 
 export function asUser(user: HttpUser, handler: HttpHandler): HttpHandler {
   return (request) => handler({ ...request, user });
+}
+
+function usersRoute({ replica, currentPki }: ControlPlaneContext, api: HttpHandler): HttpRoute {
+  const isRotatingKeys = (): boolean => currentPki.pki.trust.position.phase !== "done";
+  const options = { backend: replica.backend, api, nowMs: () => systemClock.nowMs(), isRotatingKeys };
+  return {
+    prefix: "/trivet/v1/users",
+    handler: async (request) => (await import("#cluster/users/route.ts")).serveUsers(options, request),
+  };
 }
 
 function nodeOptions(

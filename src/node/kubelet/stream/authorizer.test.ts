@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
+import { Socket } from "node:net";
 import { test } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { userTokenPrefix } from "#kube/contracts/users.ts";
+import { until } from "#lib/testing/until.test-support.ts";
 import { AgentAuthorizer } from "./authorizer.ts";
 
-/** Fakes an API server that accepts the token "known", whose user may read metrics. */
-function fakeApiServer(): { client: Client; reviews: string[] } {
+/** Fakes an API server that accepts these tokens, whose user may read metrics. */
+function fakeApiServer(tokens = new Set(["known"])): { client: Client; reviews: string[] } {
   const reviews: string[] = [];
   const create = (resource: ResourceName, object: KubeObject): Promise<KubeObject> => {
     reviews.push(resource.plural);
@@ -16,7 +19,7 @@ function fakeApiServer(): { client: Client; reviews: string[] } {
     const user = { username: "monitoring", groups: ["system:serviceaccounts"] };
     const status =
       spec.resourceAttributes === undefined
-        ? { authenticated: spec.token === "known", user }
+        ? { authenticated: tokens.has(spec.token ?? ""), user }
         : { allowed: isAllowed };
     return Promise.resolve({ ...object, status });
   };
@@ -46,4 +49,16 @@ test("callers are authenticated by certificate or token, and authorized by the A
   reviews.length = 0;
   await check("/metrics/resource", { token: "known" });
   assert.deepEqual(reviews, []);
+});
+
+test("a user's token is not cached, and its revocation closes the connection", async (t) => {
+  const token = `${userTokenPrefix}alice`;
+  const tokens = new Set([token]);
+  const authorizer = new AgentAuthorizer(fakeApiServer(tokens).client, systemClock, "node-a");
+  const open = Object.assign(request("/metrics", { token }), { socket: new Socket() });
+  t.after(() => open.socket.destroy());
+  await authorizer.check(open);
+  tokens.clear();
+  await assert.rejects(authorizer.check(request("/metrics", { token })), { message: "Unauthorized" });
+  await until(() => open.socket.destroyed, "the connection to close");
 });

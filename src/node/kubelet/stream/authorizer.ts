@@ -3,11 +3,15 @@
  * certificate or a TokenReview, and authorized for this Node by a SubjectAccessReview.
  */
 import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
 import type { PeerCertificate, TLSSocket } from "node:tls";
+import type { CredentialLeases } from "#lib/async/credential-leases.ts";
+import type { Credential } from "#lib/base/credential.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { getOwn } from "#lib/base/json.ts";
 import type { Client } from "#kube/client/types.ts";
+import { userTokenPrefix } from "#kube/contracts/users.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
 interface User {
@@ -56,6 +60,8 @@ export class AgentAuthorizer {
   readonly #clock: Clock;
   readonly #nodeName: string;
   readonly #cache = new Map<string, { status: ReviewStatus; expiresAtMs: number }>();
+  readonly #credentials = new WeakMap<Socket, Credential>();
+  #leases: CredentialLeases | undefined;
 
   constructor(client: Client, clock: Clock, nodeName: string) {
     this.#client = client;
@@ -65,9 +71,7 @@ export class AgentAuthorizer {
 
   /** Throws a StatusError for the caller if the request is not allowed. */
   async check(request: IncomingMessage): Promise<void> {
-    const user =
-      userFromCertificate(request.socket as TLSSocket) ??
-      (await this.#authenticateToken(request.headers.authorization));
+    const user = userFromCertificate(request.socket as TLSSocket) ?? (await this.#authenticateToken(request));
     if (user === undefined) throw new StatusError("Unauthorized", "Unauthorized");
     // The API server is in this group, and must be able to serve logs before it can answer reviews.
     if (user.groups.includes("system:masters")) return;
@@ -93,11 +97,31 @@ export class AgentAuthorizer {
     this.#cache.clear();
   }
 
-  async #authenticateToken(authorization: string | undefined): Promise<User | undefined> {
-    const token = /^Bearer +(\S+)$/i.exec(authorization ?? "")?.[1];
+  async #authenticateToken({ headers, socket }: IncomingMessage): Promise<User | undefined> {
+    const token = /^Bearer +(\S+)$/i.exec(headers.authorization ?? "")?.[1];
     if (token === undefined) return undefined;
+    if (token.startsWith(userTokenPrefix)) return this.#authenticateUserToken(token, socket);
     const { authenticated, user } = await this.#review("TokenReview", { token });
     return authenticated === true ? user : undefined;
+  }
+
+  /** A token of `trivet users` is never cached, and its revocation closes the connection. */
+  async #authenticateUserToken(token: string, socket: Socket): Promise<User | undefined> {
+    const { CredentialLeases } = await import("#lib/async/credential-leases.ts");
+    const review = (each: string) => this.#reviewUncached("TokenReview", { token: each });
+    const { authenticated, user } = await review(token);
+    if (authenticated !== true || socket.destroyed) return undefined;
+    this.#leases ??= new CredentialLeases(
+      this.#clock,
+      async (each) => (await review(each)).authenticated === true,
+    );
+    const credential = this.#leases.acquire(token);
+    if (this.#credentials.get(socket) !== credential) {
+      this.#credentials.set(socket, credential);
+      const unsubscribe = credential.onRevoke(() => socket.destroy());
+      socket.once("close", unsubscribe);
+    }
+    return user;
   }
 
   async #review(kind: keyof typeof reviews, spec: object): Promise<ReviewStatus> {
@@ -105,13 +129,17 @@ export class AgentAuthorizer {
     const nowMs = this.#clock.monotonicMs();
     const cached = this.#cache.get(key);
     if (cached !== undefined && cached.expiresAtMs > nowMs) return cached.status;
-    const resource = reviews[kind];
-    const review = { apiVersion: `${resource.group}/v1`, kind, metadata: {}, spec };
-    const { status = {} } = await this.#client.create<Review>(resource, review);
+    const status = await this.#reviewUncached(kind, spec);
     if (this.#cache.size >= maxCacheEntries) this.#cache.clear();
     if (status.authenticated === true || status.allowed === true)
       this.#cache.set(key, { status, expiresAtMs: nowMs + cacheTtlMs });
     return status;
+  }
+
+  async #reviewUncached(kind: keyof typeof reviews, spec: object): Promise<ReviewStatus> {
+    const resource = reviews[kind];
+    const review = { apiVersion: `${resource.group}/v1`, kind, metadata: {}, spec };
+    return (await this.#client.create<Review>(resource, review)).status ?? {};
   }
 }
 
