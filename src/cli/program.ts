@@ -21,6 +21,7 @@ import { addStatusCommands } from "./status/commands.ts";
 import { addToolCommands } from "./tools/commands.ts";
 import { addUndoCommands } from "./undo/commands.ts";
 import { addUpgradeCommands } from "./upgrade/commands.ts";
+import { addUserCommands } from "./users/commands.ts";
 
 export function createProgram(context: CommandContext): Command {
   const program = new Command("trivet")
@@ -37,6 +38,7 @@ export function createProgram(context: CommandContext): Command {
   addNodeCommands(program, context);
   addStatusCommands(program, context);
   addClusterCommands(program, context);
+  addUserCommands(program, context);
   addHistoryCommands(program, context);
   addEncryptionCommands(program, context);
   addUpgradeCommands(program, context);
@@ -100,6 +102,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "api-address",
     "pod-failover",
     "drill",
+    "users",
     "encryption",
     "rotate-keys",
     "upgrade",

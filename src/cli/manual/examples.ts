@@ -52,6 +52,10 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
     'Join with the token that "trivet add-node" printed': "192.0.2.10:16443/TOKEN/FINGERPRINT",
     "Join as a worker with a pre-shared token": "192.0.2.10 --worker --token-file /etc/trivet/token",
   },
+  users: {
+    "Let alice edit one namespace for 30 days": "add alice --role edit --namespace shop --expires 30d",
+    "Revoke her kubeconfig": "revoke alice",
+  },
   token: { "Generate a token for --token-file": "generate", "Revoke the worker token": "revoke worker" },
   leave: { "Leave the cluster, but keep local volumes on this host": "--keep-volumes" },
   "remove-node": {

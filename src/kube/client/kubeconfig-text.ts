@@ -14,9 +14,23 @@ export function formatKubeconfig(options: {
   cert?: string | Uint8Array;
   key?: string | Uint8Array;
   token?: string;
+  namespace?: string | undefined;
+  /** Whether to start with `kubeconfigHeader`. Default: true. */
+  mayOverwrite?: boolean;
 }): string {
   const base64 = (value: string | Uint8Array): string => Buffer.from(value).toString("base64");
-  const { name, user, server, moreServers = {}, ca, cert, key, token } = options;
+  const {
+    name,
+    user,
+    server,
+    moreServers = {},
+    ca,
+    cert,
+    key,
+    token,
+    namespace,
+    mayOverwrite = true,
+  } = options;
   const context = `${user}@${name}`;
   const clusters = Object.entries({ [name]: server, ...moreServers });
   const credentials = {
@@ -29,7 +43,7 @@ export function formatKubeconfig(options: {
       value === undefined ? [] : [`${indent}${field}: ${scalar(value)}`],
     );
   return [
-    kubeconfigHeader,
+    ...(mayOverwrite ? [kubeconfigHeader] : []),
     "apiVersion: v1",
     "kind: Config",
     "clusters:",
@@ -42,7 +56,7 @@ export function formatKubeconfig(options: {
     ...clusters.flatMap(([cluster]) => [
       ...fieldLines({ "- name": cluster === name ? context : cluster }, "  "),
       "    context:",
-      ...fieldLines({ cluster, user }, "      "),
+      ...fieldLines({ cluster, user, namespace }, "      "),
     ]),
     ...fieldLines({ "current-context": context }, ""),
     "users:",
