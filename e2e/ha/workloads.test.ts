@@ -13,6 +13,7 @@ import type { ResourceName } from "#kube/client/types.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { checkPodStreams } from "./sessions.ts";
+import { checkUsers } from "./users.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
@@ -108,6 +109,8 @@ describe("workloads on three nodes", { skip }, () => {
   });
 
   test("streaming connections to a pod", (t) => checkPodStreams(t, lab.kubeconfig));
+
+  test("users with revocable kubeconfigs", (t) => checkUsers(t, lab));
 
   test("a quota limits a Deployment that is created immediately after it", async () => {
     const names = Array.from({ length: 6 }, (_, at) => `limited-${at}`);
