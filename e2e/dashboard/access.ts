@@ -58,6 +58,18 @@ export function accessCases(fixture: DashboardFixture): void {
     await viewer.close();
   });
 
+  test("a user signs in with their kubeconfig, starts in their namespace, and loses access when revoked", async () => {
+    const { stdout } = await fixture.trivet("users", "add", "carol", "--role=view", "--namespace=shop");
+    const carol = await Visitor.of(fixture.browser, fixture.server);
+    await carol.go("list/pods");
+    await carol.signIn(stdout);
+    await carol.sees("carol");
+    await carol.sees(fixture.webPod);
+    await fixture.trivet("users", "revoke", "carol");
+    await carol.sees("Your session has expired");
+    await carol.close();
+  });
+
   test("unsaved edits survive an expired session", async () => {
     const { alice } = fixture;
     await alice.go("object/configmaps/shop/settings/yaml");

@@ -60,6 +60,7 @@ export const texts = {
     submit: "Sign in",
     signOut: "Sign out",
     with: (issuer: string) => `Sign in with ${issuer}`,
+    kubeconfigHint: "If you have a kubeconfig from trivet users add, paste it as the token.",
     tokenHint: "To create a read-only token without access to Secrets, run:",
     certificateHint: "You do not need a token if you use a client certificate or kubectl proxy.",
     invalid: "This token is not valid.",

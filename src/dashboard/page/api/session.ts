@@ -1,10 +1,16 @@
 /** Signs the user in and out. A user is authenticated by a token, a client certificate or `kubectl proxy`. */
+import { userNamespaceKey, userTokenPrefix } from "#kube/contracts/users.ts";
 import { namespace } from "../route.ts";
 import { Store } from "../state.ts";
 import { texts } from "../texts.ts";
 import type { RequestOptions } from "./connection.ts";
 import { hasCode, hasExpired, requestJson, dashboardApi, token } from "./connection.ts";
 import { saveEncrypted, loadEncrypted } from "./encrypted-storage.ts";
+
+interface UserInfo {
+  username: string;
+  extra?: Record<string, string[]>;
+}
 
 /** Undefined while nobody is signed in. */
 export const user = new Store<string | undefined>(undefined);
@@ -14,14 +20,17 @@ hasExpired.subscribe(() => hasExpired.value && void saveEncrypted("token", undef
 export async function resumeSession(): Promise<void> {
   token.set(await loadEncrypted("token"));
   // A stored token is not verified here: the first API responses show whether it is still valid.
-  const name = (token.value && sessionStorage.getItem("user")) ?? (await whoAmI({}));
+  const name = (token.value && sessionStorage.getItem("user")) ?? (await whoAmI({}))?.username;
   hasExpired.set(false);
   user.set(name);
 }
 
-export async function signIn(bearer: string): Promise<void> {
-  const name = /^[!-~]+$/.test(bearer) ? await whoAmI({ bearer }) : undefined;
-  if (name === undefined) throw new Error(texts.signIn.invalid);
+/** Accepts a token, or the text of a kubeconfig from `trivet users add`. */
+export async function signIn(text: string): Promise<void> {
+  const bearer = new RegExp(`${userTokenPrefix}[\\da-f]{64}`).exec(text)?.[0] ?? text;
+  const info = /^[!-~]+$/.test(bearer) ? await whoAmI({ bearer }) : undefined;
+  if (info === undefined) throw new Error(texts.signIn.invalid);
+  const name = info.username;
   const previousUser = sessionStorage.getItem("user");
   // The stored data belongs to a different user.
   if (previousUser !== null && previousUser !== name) sessionStorage.clear();
@@ -40,20 +49,22 @@ export async function signOut(): Promise<void> {
   location.reload();
 }
 
-/** Selects a namespace for a user without cluster-wide access: a service account's own namespace, or "default". */
-export function selectDefaultNamespace(): void {
-  if (namespace.value === "")
-    namespace.set(/^system:serviceaccount:([^:]+)/.exec(user.value ?? "")?.[1] ?? "default");
+/** Selects a namespace for a user without cluster-wide access: that of their service account or role, or "default". */
+export async function selectDefaultNamespace(): Promise<void> {
+  const own =
+    /^system:serviceaccount:([^:]+)/.exec(user.value ?? "")?.[1] ??
+    (await whoAmI({}).catch(() => undefined))?.extra?.[userNamespaceKey]?.[0];
+  if (namespace.value === "") namespace.set(own ?? "default");
 }
 
-async function whoAmI(options: RequestOptions): Promise<string | undefined> {
+async function whoAmI(options: RequestOptions): Promise<UserInfo | undefined> {
   const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
   try {
-    const { status } = await requestJson<{ status: { userInfo: { username: string } } }>(
+    const { status } = await requestJson<{ status: { userInfo: UserInfo } }>(
       "apis/authentication.k8s.io/v1/selfsubjectreviews",
       { ...options, body, isIdempotent: true },
     );
-    return status.userInfo.username === "system:anonymous" ? undefined : status.userInfo.username;
+    return status.userInfo.username === "system:anonymous" ? undefined : status.userInfo;
   } catch (error) {
     if (hasCode(error, 401, 403)) return undefined;
     throw error;

@@ -44,6 +44,7 @@ export function SignIn(): View {
     ),
     errorAlert(error),
     button({ type: "submit", class: issuers.length === 0 ? "primary" : "" }, texts.signIn.submit),
+    p(".hint", texts.signIn.kubeconfigHint),
     p(
       ".hint",
       texts.signIn.tokenHint,
