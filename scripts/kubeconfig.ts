@@ -44,5 +44,5 @@ export function credentialsOf(kubeconfig: string): Credentials {
   if (ca === undefined || cert === undefined || key === undefined)
     throw new Error(`${kubeconfig} has no client certificate`);
   const text = (part: string | Uint8Array): string => Buffer.from(part).toString();
-  return { url: server, ca: text(ca), cert: text(cert), key: text(key as string) };
+  return { url: server, ca: text(ca), cert: text(cert), key: text(key) };
 }

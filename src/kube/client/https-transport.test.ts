@@ -20,6 +20,8 @@ interface Server {
   name: string;
   /** If undefined, the server accepts requests but never responds. */
   status: number | undefined;
+  /** The requests that got no response. */
+  held: http2.ServerHttp2Stream[];
   stop(): void;
 }
 
@@ -30,7 +32,7 @@ async function serve(context: TestContext, name: string, host = "127.0.0.1"): Pr
   server.on("session", (session) => sessions.add(session));
   server.on("stream", (stream: http2.ServerHttp2Stream, headers) => {
     stream.on("error", () => {});
-    if (served.status === undefined) return;
+    if (served.status === undefined) return void served.held.push(stream);
     stream.respond({ ":status": served.status });
     if (headers[":path"]!.includes("watch=1")) {
       stream.write(`{"type":"ADDED","object":{"metadata":{"name":"${name}"}}}\n{"type":"BOOK`);
@@ -45,6 +47,7 @@ async function serve(context: TestContext, name: string, host = "127.0.0.1"): Pr
   context.after(stop);
   const served: Server = {
     status: 200,
+    held: [],
     url: `http://${host}:${(server.address() as AddressInfo).port}`,
     name,
     stop,
@@ -148,4 +151,28 @@ test("switches to a healthy server if the current one responds to pings but hang
     const pod = await until(() => client.get(pods, "default", "x").catch(() => undefined), "a response");
     assert.equal(pod.metadata.name, "c");
   }
+});
+
+test("a reconnection completes open requests, ends watches, and does not delay new requests", async (context) => {
+  const [a, b] = [await serve(context, "a"), await serve(context, "b")];
+  let endpoints = [a.url];
+  const transport = httpsTransport({ endpoints: () => endpoints });
+  context.after(() => transport.close());
+  const client = createClient({ transport: transport.handler, userAgent: "test" });
+  const watchEnded = assert.rejects(
+    Array.fromAsync(client.watch(pods, { signal: context.signal })),
+    /was replaced/,
+  );
+  await client.get(pods, "default", "x");
+  a.status = undefined;
+  const creating = client.create(pods, { metadata: { name: "x", namespace: "default" } });
+  const held = await until(() => a.held[0], "the write to arrive");
+  endpoints = [b.url];
+  const reconnecting = transport.reconnect();
+  await until(() => transport.current() === undefined, "the old connection to be set aside");
+  assert.equal((await client.get(pods, "default", "x")).metadata.name, "b");
+  held.respond({ ":status": 201 });
+  held.end(JSON.stringify({ metadata: { name: "a" } }));
+  assert.equal((await creating).metadata.name, "a");
+  await Promise.all([reconnecting, watchEnded]);
 });

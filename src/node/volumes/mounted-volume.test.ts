@@ -28,6 +28,17 @@ test("republishes a volume every minute, and keeps the mount if that fails", asy
   assert.deepEqual(await reconcile(), []);
 });
 
+test("republishes a volume early to pass new tokens to its driver", async (t) => {
+  const { volume, world, addPod, reconcile } = await setUp(t);
+  world.isRepublished = true;
+  addPod("a");
+  await reconcile();
+  world.nowMs = 1000;
+  assert.equal(volume.requestRepublish("a", 1000), true);
+  assert.deepEqual(await reconcile(), ["publish a"]);
+  assert.equal(volume.requestRepublish("a", 1000), false);
+});
+
 test("undoes a call with an uncertain outcome, unless a final error followed it", async (t) => {
   for (const [errors, cleanup] of [
     [[new Error("late")], ["unstage"]],
