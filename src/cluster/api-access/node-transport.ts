@@ -18,12 +18,13 @@ export function nodeTransport(
   });
 }
 
-/** Calls `onRejected` for each request that is not authenticated or gets no response. Outdated keys cause both. */
+/** Calls `onRejected` for each request that is refused or gets no response. Outdated keys cause both. */
 export function detectRejection(api: HttpHandler, onRejected: () => void): HttpHandler {
   return async (request) => {
     try {
       const response = await api(request);
-      if (response.status === 401) onRejected();
+      // The server takes a client with an expired or untrusted certificate for the anonymous user.
+      if (response.status === 401 || response.status === 403) onRejected();
       return response;
     } catch (error) {
       if (!request.signal.aborted) onRejected();

@@ -1,0 +1,38 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { testServer } from "#apiserver/server/server.test-support.ts";
+import { agentCertificateOf } from "#cluster/pki/agent-certificates.ts";
+import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { createClient } from "#kube/client/client.ts";
+import { detectRejection, nodeTransport } from "./node-transport.ts";
+
+test("a node notices that its CA was retired, and reconnects with its new certificate", async (t) => {
+  const [retired, current] = [await createAuthority("retired", 1), await createAuthority("current", 1)];
+  const api = testServer({ bootstrap: false });
+  t.after(() => api.close());
+  await api.ready();
+  const ca = current.certificate;
+  const { certificate: cert, key } = await issueCertificate(
+    current,
+    agentCertificateOf("n1", ["kubernetes"]),
+  );
+  const { address } = await api.listen({ host: "127.0.0.1", port: 0, cert, key, clientCa: ca });
+  let pair = await issueCertificate(retired, agentCertificateOf("n2", []));
+  const transport = nodeTransport({ endpoints: [`127.0.0.1:${address.port}`] }, () => ({
+    ca,
+    cert: pair.certificate,
+    key: pair.key,
+  }));
+  t.after(() => transport.close());
+  let rejections = 0;
+  const client = createClient({
+    userAgent: "test",
+    transport: detectRejection(transport.handler, () => rejections++),
+  });
+  const list = () => client.list({ group: "", version: "v1", plural: "nodes" });
+  await assert.rejects(list());
+  pair = await issueCertificate(current, agentCertificateOf("n2", []));
+  await transport.reconnect();
+  await list();
+  assert.equal(rejections, 1);
+});
