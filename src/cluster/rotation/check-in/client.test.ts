@@ -1,6 +1,6 @@
 /** Tests single check-ins against real listeners. */
 import assert from "node:assert/strict";
-import { createPublicKey } from "node:crypto";
+import { createPublicKey, X509Certificate } from "node:crypto";
 import { test } from "node:test";
 import { agentCertificateOf, renewAgentCertificate } from "#cluster/pki/agent-certificates.ts";
 import { createSuccessor } from "#cluster/pki/authorities.ts";
@@ -15,6 +15,7 @@ import { keyHashOf, revokeNode } from "#cluster/pki/node-credentials.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { renewWitnessCertificate } from "#cluster/pki/witness-certificates.ts";
 import { writeStored } from "#cluster/state/stored-json.ts";
+import { Revocations } from "#datastore/replica/peers/revocations.ts";
 import type { HttpResponse } from "#lib/base/http.ts";
 import { writeReport } from "../records.ts";
 import { generations, identity, recordKey, startCluster, trustAt } from "./cluster.test-support.ts";
@@ -77,6 +78,18 @@ test("a witness catches up without a quorum, and a replica without a quorum repo
   assert.ok(certificateCovers(keys.tls.cert, generations[1].peer.certificate, []));
   await revokeNode(backend, identity.name, 0);
   await assert.rejects(checkIn(joined), /no quorum/);
+});
+
+test("replicas refuse a witness's former key", async (t) => {
+  const { joined, checkIn, backend } = await startCluster(t, "witness");
+  const { keys } = await checkIn(joined, { force });
+  await checkIn(keys);
+  const revocations = new Revocations();
+  await revocations.follow(backend, () => t.signal.aborted);
+  const refused = [joined, keys].map(({ tls }) =>
+    revocations.has(identity.name, new X509Certificate(tls.cert)),
+  );
+  assert.deepEqual(refused, [true, false]);
 });
 
 test("a restored record accepts the node's later keys", async (t) => {

@@ -83,14 +83,16 @@ async function decide(checkIn: CheckIn): Promise<CheckInResponse["outcome"]> {
 /** Binds the caller's name to its current key, which revokes the former keys, and stores its report. */
 async function register(checkIn: CheckIn): Promise<"confirmed" | "behind" | "revoked"> {
   const { backend, trust, caller } = checkIn;
-  const [keyHash] = caller.keyHashes;
+  const [keyHash, ...formerKeyHashes] = caller.keyHashes;
+  // The datastore port accepts every key that is not listed.
+  const holder = caller.request.role === "witness" ? { keyHash, formerKeyHashes } : { keyHash };
   const record = await readStored(backend, credentialPrefix + caller.name, credentialSchema);
   if (!(await ownsName(checkIn, record))) return "revoked";
   if (record === undefined) await requireNoRotation(backend, trust.position);
   if (record?.keyHash !== keyHash)
     await updateStored(backend, credentialPrefix + caller.name, credentialSchema, (current) => {
       if (!equalJson(current, record)) throw new StatusError("Conflict", "the node's record has changed");
-      return { ...record, keyHash, sinceMs: checkIn.nowMs() };
+      return { ...record, ...holder, sinceMs: checkIn.nowMs() };
     });
   const { position, error } = caller.request.report;
   await writeReport(backend, caller.name, { position: positionOf(position), error });

@@ -1,7 +1,8 @@
 /**
  * Decides whether a peer certificate belongs to a removed node. Each removal raises the epoch of the node's name, and a
- * node that joins under that name gets the new epoch in all its certificates. Only an earlier epoch is rejected. A
- * replica that lags therefore accepts every current member, whatever its key and its member ID have become.
+ * node that joins under that name gets the new epoch in all its certificates. Only an earlier epoch is rejected, and a
+ * key that a witness has replaced. A replica that lags therefore accepts every current member, whatever its key and
+ * its member ID have become.
  */
 import { hash } from "node:crypto";
 import type { X509Certificate } from "node:crypto";
@@ -15,6 +16,7 @@ export const credentialPrefix = "/trivet/node-credentials/";
 
 const recordSchema = v.object({
   keyHash: v.optional(v.string()),
+  formerKeyHashes: v.optional(v.array(v.string())),
   memberGroup: v.optional(v.string()),
   sinceMs: v.number(),
   epoch: v.optional(v.number()),
@@ -24,17 +26,19 @@ type NameRecord = v.InferOutput<typeof recordSchema>;
 const retryIntervalMs = 1000;
 
 export class Revocations {
-  /** Only the names with an epoch. */
+  /** Only the names with an epoch or with former keys. */
   readonly #records = new Map<string, NameRecord>();
   #onChange: (() => void) | undefined;
 
   has(name: string, certificate: X509Certificate): boolean {
     const record = this.#records.get(name);
     if (record === undefined) return false;
+    const keyHash = hash("sha256", certificate.publicKey.export({ format: "der", type: "spki" }));
+    if (record.formerKeyHashes?.includes(keyHash)) return true;
     const epoch = /(?:^|, )DNS:epoch_(\d+)/.exec(certificate.subjectAltName ?? "")?.[1] ?? 0;
     if (Number(epoch) >= epochOf(record)) return false;
     // Releases up to 0.3.0 renew a witness's certificate without its epoch, and keep its key.
-    return hash("sha256", certificate.publicKey.export({ format: "der", type: "spki" })) !== record.keyHash;
+    return keyHash !== record.keyHash;
   }
 
   onChange(callback: () => void): void {
@@ -61,7 +65,8 @@ export class Revocations {
   #update(kvs: readonly KeyValue[]): void {
     for (const { key, value } of kvs) {
       const [name, record] = [key.slice(credentialPrefix.length), tryParseJson(recordSchema, value)];
-      if (record !== undefined && epochOf(record) > 0) this.#records.set(name, record);
+      if (record !== undefined && (epochOf(record) > 0 || record.formerKeyHashes))
+        this.#records.set(name, record);
       else this.#records.delete(name);
     }
     if (kvs.length > 0) this.#onChange?.();
