@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import dns from "node:dns";
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { copyFileSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { buffer } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { gunzipSync } from "node:zlib";
@@ -14,7 +14,7 @@ import { partBytes } from "#ops/backup/s3/bucket-storage.ts";
 import { takeLocalBackup } from "#ops/backup/take.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { objectStorage } from "../../scripts/test-programs/clients.ts";
-import { skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { Kubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import type { Minio } from "./minio.ts";
 import { domain, secretKey, startMinio } from "./minio.ts";
@@ -153,5 +153,29 @@ describe("scheduled backups", { skip }, () => {
     await trivet(survivor, "inspect", "--output", "/var/lib/trivet/report");
     const report = gunzipSync(readFileSync(`${lab.node(survivor).dataDir}/report`));
     assert.ok(report.includes("s3://backups/shop") && !report.includes(secretKey));
+  });
+
+  test("a restore names a user whom it would revive, and with new keys accepts no earlier credential", async () => {
+    const { dataDir, address } = lab.node(survivor);
+    const server = `https://${address}:16443`;
+    writeFileSync(`${dataDir}/alice`, await trivet(survivor, "users", "add", "alice", "--role", "view"));
+    const file = "/var/lib/trivet/with-alice";
+    assert.match((await lab.exec(survivor, "backup", file)).stderr, /contains the cluster's keys/);
+    await trivet(survivor, "users", "revoke", "alice");
+    assert.match(await trivet(survivor, "restore", file, "--dry-run"), /revives:\n  revoked users: alice\n/);
+    copyFileSync(`${dataDir}/kubeconfig`, `${dataDir}/root`);
+
+    await trivet(survivor, "restore", file, "--new-keys", "--yes");
+    const get = (user: string) =>
+      new Kubectl(`${dataDir}/${user}`, server).run([
+        "get",
+        "--raw",
+        "/api/v1/namespaces/default/configmaps/kept",
+      ]);
+    assert.equal((await get("kubeconfig")).code, 0);
+    for (const user of ["alice", "root"])
+      assert.match((await get(user)).stderr, /must be logged in|system:anonymous/);
+    assert.match(await trivet(survivor, "status"), /warning: backups to s3:\/\/backups\/shop are on hold/);
+    await waitFor("a local backup", async () => (await lab.status(survivor)).backups?.remote === false);
   });
 });

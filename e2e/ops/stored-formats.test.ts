@@ -32,7 +32,9 @@ for (const { commit, format } of earlierCommits) {
     await using stack = new AsyncDisposableStack();
     const directory = mkdtempSync("/var/tmp/trivet-formats-");
     stack.defer(() => rmSync(directory, { recursive: true }));
-    const [kept, restored, backup] = ["kept", "restored", "backup"].map((name) => join(directory, name));
+    const [kept, restored, rekeyed, backup] = ["kept", "restored", "rekeyed", "backup"].map((name) =>
+      join(directory, name),
+    );
     const earlier = await checkOut(commit, join(directory, "source"));
 
     const writing = stack.adopt(await serveApiWith(earlier, kept!), (node) => node.stop());
@@ -47,7 +49,8 @@ for (const { commit, format } of earlierCommits) {
     assert.equal(readStoredFormat(join(kept!, "replica/state.db")), format);
 
     await must(launcher, ["restore", backup!, "--data-dir", restored!, "--no-start"]);
-    for (const dataDir of [kept!, restored!]) {
+    await must(launcher, ["restore", backup!, "--data-dir", rekeyed!, "--no-start", "--new-keys"]);
+    for (const dataDir of [kept!, restored!, rekeyed!]) {
       const node = stack.adopt(await serveApi(dataDir), (each) => each.stop());
       const kubectl = new Kubectl(join(dataDir, "kubeconfig"));
       assert.deepEqual(await objectsOf(kubectl), written);

@@ -87,6 +87,7 @@ function restoreFlags(command: Command): Command {
     .option(passphraseFlag, passphraseHelp)
     .option("--encryption-key-file <file>", "where to store the node's key for encryption at rest")
     .option("--encryption-provider-config <file>", "the EncryptionConfiguration that the cluster used")
+    .option("--new-keys", "replace the backup's keys, and revoke all other nodes, users and join tokens")
     .option("--keys-only", "restore only the cluster's keys, not the datastore")
     .option("--dry-run", "verify the backup and show what would be done")
     .option("--yes", "confirm replacing the existing node; its data is moved aside");

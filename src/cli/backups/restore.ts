@@ -10,6 +10,7 @@ import { withNamedBackup } from "#ops/backup/catalog.ts";
 import { backupFileName, parseFileName } from "#ops/backup/names.ts";
 import type { RestoreOptions } from "#ops/recovery/restore.ts";
 import { tryReadIdentity, restoreCluster, restoredNode, restoreKeysOnly } from "#ops/recovery/restore.ts";
+import { reviewBackup } from "#ops/recovery/review-backup.ts";
 import { describeVolumeVerification } from "#storage/replication/admin/after-recovery.ts";
 import { requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
@@ -18,6 +19,7 @@ import type { CommandContext } from "../shared/context.ts";
 import { parseRevisionOrTime, settingsFromFlags } from "../shared/flags.ts";
 import { printable } from "../shared/output.ts";
 import { describeBackup } from "./backup.ts";
+import { describeNewKeys, describeRevival, describeRevivedKeys, stepsAfterNewKeys } from "./revival.ts";
 
 interface RestoreFlags extends RestoreOptions, PassphraseFlags {
   at?: string;
@@ -54,22 +56,41 @@ async function restoreCommand(
   input: BackupInput,
   flags: RestoreFlags,
 ): Promise<void> {
+  if (flags.newKeys && (flags.keysOnly || flags.takeOver))
+    throw new Error(
+      "--new-keys cannot be combined with --keys-only or --take-over, which need the backup's keys",
+    );
   const at = flags.at === undefined ? undefined : parseRevisionOrTime(flags.at);
   const summary = await verifyBackupInput(input);
   context.print(describeBackup(summary).join("\n"));
-  if (flags.keysOnly) return keysCommand(context, input, flags);
+  const review = await reviewBackup(context, input, { dataDir: flags.dataDir, at });
+  if (review.needsNodeKey)
+    context.print(
+      `  NOTE       the node cannot start without the encryption key of ${summary.header.node} (--encryption-key-file)`,
+    );
+  if (flags.keysOnly) {
+    for (const line of describeRevivedKeys(review)) context.print(line);
+    return keysCommand(context, input, flags);
+  }
   const existing = tryReadIdentity(flags.dataDir);
   const node = existing
     ? restoredNode(existing, flags)
     : newNode(flags.dataDir, readSettingsInput(flags, settingsFromFlags(flags)).all);
+  context.print(printable(["", ...(flags.newKeys ? describeNewKeys : describeRevival)(review, node.name)]));
+  if (flags.takeOver && review.keys === "retired")
+    throw new Error(
+      "--take-over would admit only machines that still have the retired keys: restore without it",
+    );
   const text = describePlan(node, existing, summary, flags);
   if (flags.dryRun) return context.print(["", ...text, "nothing was changed (--dry-run)"].join("\n"));
   requireLinux();
   requireRoot("restore");
   if (existing !== undefined && !flags.yes) throw new Error([...text, 'confirm with "--yes"'].join("\n  "));
-  await restoreCluster(context, { input, summary, node, at }, flags);
+  const removedNodes = review.revoked?.removedNodes ?? [];
+  await restoreCluster(context, { input, summary, node, at, removedNodes }, flags);
   const volumes = await describeVolumeVerification(flags.dataDir);
-  context.print(printable([...describeNextSteps(summary, node, flags.takeOver === true), ...volumes]));
+  const steps = flags.newKeys ? stepsAfterNewKeys : describeNextSteps(summary, node, flags.takeOver === true);
+  context.print(printable([...steps, ...volumes]));
 }
 
 async function keysCommand(context: CommandContext, input: BackupInput, flags: RestoreFlags): Promise<void> {
@@ -98,7 +119,7 @@ function describePlan(
       : [
           `The existing data in ${flags.dataDir} is moved aside, not deleted. Changes made after the backup are not in the new cluster.`,
         ]),
-    ...(others.length === 0
+    ...(others.length === 0 || flags.newKeys
       ? []
       : flags.takeOver === true
         ? [

@@ -14,7 +14,6 @@ import type { ClusterSettings } from "#cluster/state/identity.ts";
 import { requireAdministrator } from "#cluster/state/management-route.ts";
 
 export { BufferedStreamReader } from "#datastore/replica/backup/backup-file.ts";
-export { readBackupValues } from "#datastore/replica/backup/backup-values.ts";
 
 export interface BackupOptions {
   replica: Pick<ReplicaHandle, "backup">;

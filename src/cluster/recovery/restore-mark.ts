@@ -23,3 +23,8 @@ export function removeRestoreMark(dataDir: string): void {
 function markPath(dataDir: string): string {
   return join(dataDir, "restored");
 }
+
+/** `restore --new-keys` stages this file with the keys, so that the node cannot start with one and not the other. */
+export function revocationMarkPath(dataDir: string): string {
+  return join(dataDir, "pki", "revoke-restored");
+}

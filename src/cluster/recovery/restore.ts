@@ -15,7 +15,10 @@ import { flushPathSync } from "#lib/host/flush.ts";
 import { clusterSettingsSchema, writeIdentity } from "#cluster/state/identity.ts";
 import { identityOf } from "#cluster/membership/join.ts";
 import type { NewNode } from "#cluster/membership/join.ts";
-import { readAuthorities, writeAuthorities } from "#cluster/pki/key-state.ts";
+import { writeFileAtomicSync } from "#lib/host/files.ts";
+import { createSuccessor, generationOf } from "#cluster/pki/authorities.ts";
+import { revocationMarkPath } from "./restore-mark.ts";
+import { readAuthorities, writeAuthorities, writeKeyState } from "#cluster/pki/key-state.ts";
 import { requirePrimaryFamily } from "#cluster/state/ranges.ts";
 import { checkSecrets } from "./backup.ts";
 
@@ -26,6 +29,8 @@ export interface NodeRestoreOptions {
   at?: { revision: number } | { timeMs: number };
   /** Whether the members of the old cluster join the restored cluster when they connect. */
   takeOver: boolean;
+  /** Replaces the backup's keys, and revokes all its credentials. `removedNodes` also lose their Node objects. */
+  newKeys?: { removedNodes: readonly string[] };
   nowMs: number;
   onChunk?: (chunks: number) => void;
   keepSecrets?: SaveSecrets;
@@ -65,6 +70,7 @@ export async function prepareRestore(restore: NodeRestoreOptions): Promise<Resto
     });
     const { settings } = restored.header;
     writeSecrets(directory, checkSecrets(restored.secrets), restore.keepSecrets);
+    if (restore.newKeys) await stageNewKeys(directory, restore.newKeys.removedNodes, nowMs);
     if (!v.is(clusterSettingsSchema, settings))
       throw new StatusError("BadRequest", "invalid backup: its cluster settings are invalid");
     requirePrimaryFamily(node.address, settings);
@@ -81,7 +87,9 @@ export async function prepareRestore(restore: NodeRestoreOptions): Promise<Resto
 /** Replaces the node's files with the staged ones. The node must be stopped. Returns the old files' new location. */
 export function commitRestore(dataDir: string, nowMs: number): string | undefined {
   const directory = stagingPath(dataDir);
-  const existing = nodeFiles.filter((name) => existsSync(join(dataDir, name)));
+  // The tunnel starts before the datastore, with the peers that this file lists.
+  const stale = existsSync(revocationMarkPath(directory)) ? ["wireguard.json"] : [];
+  const existing = [...nodeFiles, ...stale].filter((name) => existsSync(join(dataDir, name)));
   const archiveDir = archivePath(dataDir, nowMs);
   if (existing.length > 0) mkdirSync(archiveDir, { mode: 0o700 });
   for (const name of existing) renameSync(join(dataDir, name), join(archiveDir, name));
@@ -128,6 +136,18 @@ function writeSecrets(directory: string, secrets: BackupSecrets, keepSecrets?: S
   writeAuthorities(directory, secrets.authorities);
   readAuthorities(directory);
   keepSecrets?.(directory, secrets);
+}
+
+/** The node starts in the last phase of an immediate rotation, which then replaces the cluster's other secrets. */
+async function stageNewKeys(
+  directory: string,
+  removedNodes: readonly string[],
+  nowMs: number,
+): Promise<void> {
+  const next = await createSuccessor(readAuthorities(directory), nowMs);
+  const position = { generation: generationOf(next), phase: "rekey", isImmediate: true } as const;
+  writeKeyState(directory, { position, generations: [next] });
+  writeFileAtomicSync(revocationMarkPath(directory), removedNodes.join("\n"));
 }
 
 /** Returns the directory for the files that an operation moves aside. */

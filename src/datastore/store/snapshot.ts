@@ -108,13 +108,16 @@ export class SnapshotWriter {
     this.#statements = prepareStatements(this.database);
   }
 
-  /** Adds a chunk atomically. Throws MalformedError if it is corrupt. */
-  add(chunk: Uint8Array): void {
+  /** Adds the rows of a chunk whose keys are `wanted`, atomically. Throws MalformedError if it is corrupt. */
+  add(chunk: Uint8Array, wanted?: (key: string) => boolean): void {
     const reader = openChunk(chunk);
     this.database.exec("BEGIN IMMEDIATE");
     try {
       reader.list(() => this.#statements.setMeta.run(reader.text(), reader.text()));
-      while (!reader.done) this.#addRow(readRow(reader));
+      while (!reader.done) {
+        const row = readRow(reader);
+        if (wanted?.(row.key) ?? true) this.#addRow(row);
+      }
       this.database.exec("COMMIT");
     } catch (error) {
       if (this.database.isTransaction) this.database.exec("ROLLBACK");
@@ -169,13 +172,6 @@ export class SnapshotWriter {
 }
 
 type SnapshotRow = Omit<HistoryRow, "checksum" | "previous" | "place" | "size">;
-
-/** Yields the rows of a chunk in revision order. Throws MalformedError if the chunk is corrupt. */
-export function* rowsOfChunk(chunk: Uint8Array): Generator<SnapshotRow> {
-  const reader = openChunk(chunk);
-  reader.list(() => [reader.text(), reader.text()]);
-  while (!reader.done) yield readRow(reader);
-}
 
 function openChunk(chunk: Uint8Array): ByteReader {
   const framed = new ByteReader(chunk);

@@ -3,7 +3,8 @@
  * is open. It starts, in one process: the API server, backups and add-ons, the controllers and scheduler, the kubelet,
  * certificate renewal, and the API server's virtual IP ("API address").
  */
-import { readRestoreMark } from "#cluster/recovery/restore-mark.ts";
+import { existsSync } from "node:fs";
+import { readRestoreMark, revocationMarkPath } from "#cluster/recovery/restore-mark.ts";
 import { startedNode, startKeyRotation } from "../components/key-rotation.ts";
 import { writeKubeconfig } from "#cluster/api-access/kubeconfig.ts";
 import { startPeerAddressCleanup } from "#cluster/backend/peer-address-cleanup.ts";
@@ -43,6 +44,12 @@ const quorumTimeoutMs = 5000;
 export async function startControlPlane(options: Omit<ControlPlaneContext, "machines">): Promise<void> {
   const { dataDir, identity, apiOnly, logger } = options;
   const node = { ...options, machines: new ReachabilityTracker(systemClock, logger) };
+
+  if (existsSync(revocationMarkPath(dataDir))) {
+    const { revokeRestoredAccess } = await import("#cluster/recovery/revoke-restored.ts");
+    const self = { ...identity, certificate: node.currentPki.pki.agent.certificate };
+    await revokeRestoredAccess(dataDir, node.replica.backend, self, systemClock.nowMs());
+  }
 
   let phase: StartupPhase = { name: "waiting-for-api" };
   const addonsStarted = Promise.withResolvers<void>();

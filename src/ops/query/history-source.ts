@@ -5,7 +5,8 @@
 import { statSync } from "node:fs";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
-import { checkSecrets, readBackupValues } from "#cluster/recovery/backup.ts";
+import { readBackupValues } from "#datastore/replica/backup/backup-values.ts";
+import { checkSecrets } from "#cluster/recovery/backup.ts";
 import { withDecrypt } from "#apiserver/encryption/offline.ts";
 import type { Journal } from "#ops/undo/journal/read.ts";
 import { parseObject } from "#ops/undo/journal/event-filter.ts";
@@ -56,7 +57,7 @@ export async function loadBackupHistory(
 
 async function readBackupHistory(input: BackupInput, dataDir: string): Promise<HistorySource> {
   try {
-    const { header, secrets, values } = await readBackupValues(input.read(), "/registry/");
+    const { header, secrets, values } = await readBackupValues(input.read(), ["/registry/"]);
     const { encryptionKeys = {}, needsNodeKey } = checkSecrets(secrets);
     const keys = needsNodeKey ? await loadDataKeys(dataDir) : encryptionKeys;
     const decrypted = await withDecrypt(dataDir, { keys, clock }, (decrypt) =>

@@ -12,10 +12,12 @@ import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import { updateNodeSettings, readNodeSettings } from "#cluster/state/node-settings.ts";
 import { abortRestore, prepareRestore, commitRestore, restoreKeys } from "#cluster/recovery/restore.ts";
 import { readRestoreMark, writeRestoreMark } from "#cluster/recovery/restore-mark.ts";
-import { restoreDataKeys } from "#apiserver/encryption/offline.ts";
+import { keysOnDisk, restoreDataKeys } from "#apiserver/encryption/offline.ts";
 import { requireControlPlane } from "#ops/admin-client/node-access.ts";
 import { namedError } from "#ops/backup/backup-file.ts";
 import type { BackupInput } from "#ops/backup/backup-file.ts";
+import { followRotation } from "#ops/keys/follow.ts";
+import { keysClient } from "#ops/keys/keys-client.ts";
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { parseNewAddress } from "#ops/setup/address-change.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
@@ -31,6 +33,7 @@ export interface RestoreOptions extends StartOptions {
   encryptionKeyFile?: string;
   encryptionProviderConfig?: string;
   takeOver?: boolean;
+  newKeys?: boolean;
 }
 
 interface RestorePlan {
@@ -38,11 +41,13 @@ interface RestorePlan {
   summary: BackupSummary;
   node: NewNode;
   at: StateQuery["at"];
+  /** The nodes that were removed after the backup. */
+  removedNodes: readonly string[];
 }
 
 export async function restoreCluster(
   context: OperationContext,
-  { input, summary, node, at }: RestorePlan,
+  { input, summary, node, at, removedNodes }: RestorePlan,
   options: RestoreOptions,
 ): Promise<void> {
   const existing = tryReadIdentity(options.dataDir);
@@ -56,6 +61,7 @@ export async function restoreCluster(
           node,
           source: input.read(),
           takeOver: options.takeOver === true,
+          ...(options.newKeys && { newKeys: { removedNodes } }),
           nowMs: Date.now(),
           keepSecrets: dataKeyRestorer(options),
           onChunk: (chunks) => {
@@ -85,6 +91,14 @@ export async function restoreCluster(
   saveFlags(options);
   if (oldDataDir !== undefined) context.progress.line(`  the previous data was moved to ${oldDataDir}`);
   await startAndWait(context, options, kubectlUsers());
+  if (options.newKeys && options.start) {
+    const timeoutMs = options.timeout * 1000;
+    await followRotation({
+      client: keysClient(options.dataDir, timeoutMs),
+      progress: context.progress,
+      timeoutMs,
+    });
+  }
 }
 
 /** Repairs a node whose keys are corrupt but whose datastore is intact. */
@@ -127,8 +141,13 @@ function dataKeyRestorer(
   const keyFile = { ...readNodeSettings(options.dataDir), ...encryptionSettings(options) }[
     "encryption-key-file"
   ];
-  return (directory, { encryptionKeys = {} }) =>
-    restoreDataKeys(options.dataDir, directory, encryptionKeys, keyFile);
+  return (directory, { encryptionKeys = {}, needsNodeKey }) =>
+    restoreDataKeys(
+      options.dataDir,
+      directory,
+      needsNodeKey ? keysOnDisk(options.dataDir) : encryptionKeys,
+      keyFile,
+    );
 }
 
 /** Treats an unreadable identity as missing. The restore moves the file aside with the other data. */

@@ -1,27 +1,35 @@
-/** Reads the latest value of each key from a datastore backup, without a database and without writing to disk. */
+/** Reads the values that a restore of a datastore backup would produce, without writing to disk. */
+import { prefixEnd } from "#lib/backend/key-range.ts";
 import { assert } from "#lib/base/assert.ts";
-import { rowsOfChunk } from "#datastore/store/snapshot.ts";
+import type { ForkOptions } from "#datastore/store/fork.ts";
+import { forkStore } from "#datastore/store/fork.ts";
+import { SnapshotWriter } from "#datastore/store/snapshot.ts";
+import { Store } from "#datastore/store/store.ts";
 import type { BackupHeader } from "./backup-file.ts";
 import { readBackup } from "./backup-file.ts";
 
-/** Throws BadRequest if the backup is invalid. */
+/** Throws BadRequest if the backup is invalid, or its history does not include `at`. */
 export async function readBackupValues(
   source: AsyncIterable<Uint8Array>,
-  prefix: string,
+  prefixes: readonly string[],
+  at?: ForkOptions["at"],
 ): Promise<{ header: BackupHeader; secrets: unknown; values: Map<string, Uint8Array> }> {
   let header: BackupHeader | undefined;
   let secrets: unknown;
-  const values = new Map<string, Uint8Array>();
-  for await (const record of readBackup(source)) {
-    if (record.type === "header") header = record.header;
-    if (record.type === "secrets") secrets = record.secrets;
-    if (record.type !== "chunk") continue;
-    for (const { key, version, value } of rowsOfChunk(record.chunk)) {
-      if (version === 0) values.delete(key);
-      // Copy the value, because a view would keep the whole chunk in memory.
-      else if (key.startsWith(prefix)) values.set(key, new Uint8Array(value));
+  const writer = new SnapshotWriter(":memory:");
+  try {
+    for await (const record of readBackup(source)) {
+      if (record.type === "header") header = record.header;
+      if (record.type === "secrets") secrets = record.secrets;
+      if (record.type === "chunk")
+        writer.add(record.chunk, (key) => prefixes.some((each) => key.startsWith(each)));
     }
+    assert(header !== undefined, "a valid backup must have a header");
+    if (at !== undefined) forkStore(writer.database, { at, metadata: () => ({}) });
+    const store = new Store(":memory:", { database: writer.database });
+    const kvs = prefixes.flatMap((key) => store.read({ key, end: prefixEnd(key) }).kvs);
+    return { header, secrets, values: new Map(kvs.map(({ key, value }) => [key, value])) };
+  } finally {
+    writer.close();
   }
-  assert(header !== undefined, "a valid backup must have a header");
-  return { header, secrets, values };
 }

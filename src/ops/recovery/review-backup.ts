@@ -1,0 +1,58 @@
+/** Reads a backup and this machine's data, to tell what a restore would revive. The node need not be running. */
+import { existsSync } from "node:fs";
+import type { OperationContext } from "#lib/async/progress.ts";
+import { prefixEnd } from "#lib/backend/key-range.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import type { StateQuery } from "#lib/base/state-query.ts";
+import { readBackupValues } from "#datastore/replica/backup/backup-values.ts";
+import { readTrust } from "#cluster/pki/key-state.ts";
+import { checkSecrets } from "#cluster/recovery/backup.ts";
+import type { Knowledge, Revival } from "#cluster/recovery/revival.ts";
+import { accessPrefixes, findRevival, nodePrefix } from "#cluster/recovery/revival.ts";
+import { identityPath } from "#cluster/state/identity.ts";
+import type { BackupInput } from "#ops/backup/backup-file.ts";
+import { namedError } from "#ops/backup/backup-file.ts";
+import { queryLocalState } from "#ops/query/state-query.ts";
+
+const recordsQuery: StateQuery = {
+  sql: `SELECT key, iif(key GLOB ?, '', stored_value(key, place, size, value)) FROM history
+    WHERE version > 0 AND id IN (
+      SELECT max(id) FROM history WHERE ${accessPrefixes.map(() => "(key >= ? AND key < ?)").join(" OR ")} GROUP BY key
+    )`,
+  parameters: [`${nodePrefix}*`, ...accessPrefixes.flatMap((prefix) => [prefix, prefixEnd(prefix)])],
+  rowsMax: Number.MAX_SAFE_INTEGER,
+};
+
+export async function reviewBackup(
+  context: OperationContext,
+  input: BackupInput,
+  { dataDir, at }: { dataDir: string; at: StateQuery["at"] },
+): Promise<Revival & { needsNodeKey: boolean }> {
+  try {
+    const { header, secrets, values } = await readBackupValues(input.read(), accessPrefixes, at);
+    const { authorities, needsNodeKey = false } = checkSecrets(secrets);
+    const backup = { authorities, members: header.members.map(({ name }) => name), records: values };
+    return { ...findRevival(backup, await readKnowledge(context, dataDir)), needsNodeKey };
+  } catch (error) {
+    throw namedError(input, error);
+  }
+}
+
+/** Corrupt data is a reason to restore, so a failure is only reported. */
+async function readKnowledge(context: OperationContext, dataDir: string): Promise<Knowledge> {
+  async function attempt<T>(what: string, read: () => T | Promise<T>): Promise<T | undefined> {
+    try {
+      return existsSync(identityPath(dataDir)) ? await read() : undefined;
+    } catch (error) {
+      context.progress.line(`  failed to read this node's ${what}: ${errorMessage(error)}`);
+      return undefined;
+    }
+  }
+  return {
+    trust: await attempt("keys", () => readTrust(dataDir)),
+    records: await attempt("datastore", async () => {
+      const { rows } = await queryLocalState(context, dataDir, recordsQuery);
+      return new Map(rows.map(([key, value]) => [String(key), String(value)]));
+    }),
+  };
+}
