@@ -64,6 +64,7 @@ const all = [
   "survival",
   "busy",
   "churn",
+  "connections",
   "install",
   "replication",
 ];

@@ -12,17 +12,19 @@ export interface Request {
 
 export class Connections {
   readonly #sessions: http2.ClientHttp2Session[];
+  readonly #connect: () => http2.ClientHttp2Session;
   #next = 0;
 
   /** `windowBytes` is the flow-control window: how much of a response the server may send before the client reads. */
   constructor(credentials: Credentials, count = 4, windowBytes = 4 << 20) {
     const { url, ...tls } = credentials;
-    this.#sessions = Array.from({ length: count }, () => {
+    this.#connect = () => {
       const session = http2.connect(url, { ...tls, settings: { initialWindowSize: windowBytes } });
       session.once("connect", () => session.setLocalWindowSize(4 * windowBytes));
       session.on("error", () => undefined);
       return session;
-    });
+    };
+    this.#sessions = Array.from({ length: count }, this.#connect);
   }
 
   /** Resolves with the response size in bytes. Rejects unless the status is 2xx. */
@@ -72,7 +74,10 @@ export class Connections {
     type = "application/json",
     accept = "application/json",
   }: Request): http2.ClientHttp2Stream {
-    const session = this.#sessions[this.#next++ % this.#sessions.length];
+    const index = this.#next++ % this.#sessions.length;
+    // The server closes idle connections.
+    if (this.#sessions[index]?.closed) this.#sessions[index] = this.#connect();
+    const session = this.#sessions[index];
     if (session === undefined) throw new Error("there are no connections");
     const headers = { ":method": method, ":path": path, accept };
     if (body === undefined) return session.request(headers);
