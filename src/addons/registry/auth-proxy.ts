@@ -7,6 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer } from "node:https";
 import type { TLSSocket } from "node:tls";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { replaceableCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
 import { authenticate, nodeNameIn } from "./access.ts";
@@ -47,6 +48,7 @@ export async function startAuthProxy(options: AuthProxyOptions): Promise<() => v
     // A layer upload may take any amount of time, as long as it makes progress.
     requestTimeout: 0,
   });
+  connectionGuard.protect(server);
   server.setTimeout(idleTimeoutMs);
   const setCredentials = replaceableCredentials(server, initial.ca);
   server.on("request", (request, response) => {
@@ -75,6 +77,7 @@ async function handle(
   const caller = authenticate({ authorization: headers.authorization, subject }, options.accounts);
   if (caller === undefined)
     throw new StatusError("Unauthorized", "authentication required: see 'trivet registry credentials'");
+  connectionGuard.release(socket);
   const { pathname, searchParams } = new URL(request.url ?? "/", "https://registry");
   if (caller === "administrator" && method === "POST" && pathname.startsWith("/trivet/"))
     return sendJson(

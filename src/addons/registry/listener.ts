@@ -4,7 +4,8 @@ import type { Server, Socket } from "node:net";
 import { hasCode } from "#lib/base/errors.ts";
 import { registryPort } from "#kube/contracts/registry.ts";
 
-const connectionsMax = 1024;
+/** Exceeds what the connection guard lets unauthenticated clients occupy. */
+const connectionsMax = 2048;
 
 /** Returns a function that closes the server and its connections. */
 export async function listen(server: Server, host: string): Promise<() => void> {

@@ -11,6 +11,8 @@ import { aggregate } from "./authorizer.ts";
 
 /** Connection details from the listener. */
 export interface Peer {
+  /** Absent for an in-process upgrade. */
+  socket?: TLSSocket;
   /** The user of a client certificate signed by the client CA. Already includes the group system:authenticated. */
   certificateUser: HttpUser | undefined;
   /** When the client certificate expires. */

@@ -6,6 +6,7 @@ import { Readable } from "node:stream";
 import { createGzip, gzip } from "node:zlib";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse, HttpRoute, HttpUser } from "#lib/base/http.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { AuditError } from "#apiserver/audit/auditor.ts";
 import type { Auditor } from "#apiserver/audit/auditor.ts";
 import type { Aggregator } from "./aggregation/aggregator.ts";
@@ -13,6 +14,7 @@ import type { ApiCore, ApiRequest, ResourceRequest } from "./api-core.ts";
 import { auditIdOf } from "#apiserver/audit/event.ts";
 import { auditResponseObject, auditResponse } from "./audit-events.ts";
 import { attributesOf, AuthorizationError, forbidden } from "#apiserver/auth/authorizer.ts";
+import { anonymousUser } from "#apiserver/auth/authenticate.ts";
 import type { Authenticator, Peer } from "#apiserver/auth/authenticate.ts";
 import { parseImpersonationHeaders } from "#apiserver/auth/impersonation-headers.ts";
 import type { Impersonator } from "#apiserver/auth/impersonation.ts";
@@ -210,7 +212,9 @@ export class Dispatcher {
     const receivedMs = this.#core.clock.nowMs();
     let user: HttpUser | undefined;
     try {
-      return (user = await authenticator.authenticate(http, peer, isOpen));
+      user = await authenticator.authenticate(http, peer, isOpen);
+      if (user !== anonymousUser && peer?.socket) connectionGuard.release(peer.socket);
+      return user;
     } finally {
       incoming.audit = auditor?.trailOf({ http, info, receivedMs, user, address: peer?.address });
       if (incoming.audit !== undefined) await incoming.audit.begin();

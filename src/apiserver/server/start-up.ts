@@ -59,14 +59,12 @@ export class StartUp {
   /** Waits briefly for startup, then rejects with ServiceUnavailable and the reason for the delay. */
   async waitWithTimeout(): Promise<void> {
     if (this.#isDone) return;
-    let timer: Timer | undefined;
-    const timeout = new Promise<never>((_, reject) => {
-      timer = this.#clock.setTimer(requestWaitMs, () => reject(this.#startingError()));
-    });
+    const timeout = new AbortController();
+    const timer = this.#clock.setTimer(requestWaitMs, () => timeout.abort(this.#startingError()));
     try {
-      await Promise.race([this.done(), timeout]);
+      await this.waitWithSignal(timeout.signal);
     } finally {
-      timer?.cancel();
+      timer.cancel();
     }
   }
 

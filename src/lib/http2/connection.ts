@@ -33,8 +33,8 @@ export interface Transport {
   flushLater(flush: () => void): void;
   /** Reads a monotonic clock. */
   nowMs(): number;
-  /** Closes the transport after buffered output has been written. */
-  close(): void;
+  /** Closes the transport after buffered output has been written. Only a graceful close waits for a slow client. */
+  close(isGraceful: boolean): void;
 }
 
 /** Called for each request. Returns undefined to discard the request body. */
@@ -102,6 +102,7 @@ export class Http2Connection implements StreamOwner {
   #sentTableSize = false;
   /** The size of the transport's buffer after the last write. */
   #backlogBytes = 0;
+  #wasActive = true;
   #isShuttingDown = false;
   #closed = false;
 
@@ -148,6 +149,16 @@ export class Http2Connection implements StreamOwner {
     this.#isShuttingDown = true;
     this.#sendGoAway("none", "");
     this.#endWhenIdle();
+  }
+
+  get openStreams(): number {
+    return this.#streams.size;
+  }
+
+  /** Shuts down if no request has been open since the previous call. Pings do not count. */
+  shutDownIfIdle(): void {
+    if (!this.#wasActive && this.#streams.size === 0) this.shutDown();
+    this.#wasActive = false;
   }
 
   /** Call when the transport has closed. */
@@ -408,6 +419,7 @@ export class Http2Connection implements StreamOwner {
   }
 
   #removeStream(stream: Http2Stream): void {
+    this.#wasActive = true;
     this.#streams.delete(stream.id);
     this.#blocked.delete(stream);
     this.#releaseStream(stream);
@@ -521,14 +533,14 @@ export class Http2Connection implements StreamOwner {
   }
 
   #endWhenIdle(): void {
-    if (this.#isShuttingDown && this.#streams.size === 0) this.#end();
+    if (this.#isShuttingDown && this.#streams.size === 0) this.#end(true);
   }
 
-  #end(): void {
+  #end(isGraceful = false): void {
     if (this.#closed) return;
     this.#flush();
     this.#closed = true;
-    this.#transport.close();
+    this.#transport.close(isGraceful);
     this.onTransportClosed();
   }
 }

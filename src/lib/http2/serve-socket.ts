@@ -29,9 +29,11 @@ export function serveSocket(
       else setImmediate(flush);
     },
     nowMs: () => performance.now(),
-    close() {
+    close(isGraceful) {
+      const destroySoon = (): void => void setTimeout(() => socket.destroy(), closeTimeoutMs).unref();
+      if (isGraceful) socket.once("finish", destroySoon);
+      else destroySoon();
       socket.end();
-      setTimeout(() => socket.destroy(), closeTimeoutMs).unref();
     },
   };
   const connection = new Http2Connection(transport, accept, limits);

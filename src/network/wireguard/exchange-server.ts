@@ -14,6 +14,7 @@ import { FatalError, StatusError, toError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { readJsonRequest } from "#lib/http/request.ts";
 import { withTimeout } from "#lib/async/wait.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { nodeNameOf } from "#kube/contracts/node-identity.ts";
 import { validateReport, entryOf } from "./directory.ts";
 import { maxBodyBytes, longPollMs, serverNames } from "./exchange.ts";
@@ -72,6 +73,7 @@ export async function serveExchange(options: ExchangeServerOptions): Promise<{ c
     },
   );
   server.maxConnections = connectionsMax;
+  connectionGuard.protect(server);
   server.timeout = 2 * longPollMs;
   await once(server.listen(tunnel.port, options.host), "listening").catch((cause: unknown) => {
     throw new FatalError("portTaken", `port ${tunnel.port} (WireGuard key exchange) is already in use`, {

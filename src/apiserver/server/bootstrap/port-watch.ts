@@ -1,6 +1,6 @@
 /**
  * Detects whether another API server is listening, by holding an idle connection to it. When the process exits, the
- * kernel closes that connection immediately and refuses the next one. Neither happens if the server is merely busy.
+ * kernel closes that connection immediately and refuses the next one. A server that is merely busy refuses nothing.
  */
 import { connect } from "node:tls";
 import type { TLSSocket } from "node:tls";
@@ -32,8 +32,8 @@ export function watchPort({ address, port }: ApiAddress, onChange: () => void): 
   };
 
   function open(): void {
-    // No data is sent or trusted, so the certificate need not be verified. The server would close a connection without
-    // TLS.
+    // No data is sent or trusted, so the certificate need not be verified. The server closes a connection without
+    // TLS sooner.
     socket = connect({ host: address, port, ALPNProtocols: ["h2"], rejectUnauthorized: false });
     socket.on("connect", () => {
       socket.setKeepAlive(true, keepAliveMs);

@@ -26,8 +26,7 @@ export class Http2Exchange implements StreamReader {
   readonly #request: Http2Request;
   readonly #peer: Peer;
   readonly #handlers: RequestHandlers;
-  readonly #bodies: RequestBodies;
-  #body: IncomingBody | undefined;
+  readonly #body: IncomingBody | undefined;
   #source: ByteStream | undefined;
 
   constructor(
@@ -40,13 +39,12 @@ export class Http2Exchange implements StreamReader {
     this.#stream = stream;
     this.#peer = peer;
     this.#handlers = handlers;
-    this.#bodies = bodies;
     this.#request = new Http2Request(headers, new RequestLifetime(() => stream.abort()));
+    this.#body = stream.requestEnded ? undefined : bodies.begin((outcome) => this.#dispatch(outcome));
   }
 
   onData(chunk: Buffer): void {
-    this.#body ??= this.#bodies.begin((outcome) => this.#dispatch(outcome));
-    this.#body.add(chunk);
+    this.#body?.add(chunk);
     this.#stream.consume(chunk.length);
   }
 

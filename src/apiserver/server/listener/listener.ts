@@ -10,6 +10,7 @@ import type { Http2Connection } from "#lib/http2/connection.ts";
 import type { Headers } from "#lib/http2/header-decoder.ts";
 import { serveSocket } from "#lib/http2/serve-socket.ts";
 import type { Http2Stream } from "#lib/http2/stream.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { replaceableCredentials } from "#lib/tls/credentials.ts";
 import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
@@ -32,6 +33,10 @@ export interface Listener {
 
 /** The stream window is larger than most objects, so few requests need a window update. */
 const http2Limits = { maxStreams: 1000, streamWindowBytes: 1 << 20, maxHeadersBytes: maxHeadBytes };
+/** Equals the idle timeout of Go clients, so that they close first. */
+const idleCheckIntervalMs = 90_000;
+/** The estimated memory that a streamed response buffers for a client that does not read. */
+const streamedResponseBytes = 256 << 10;
 
 export async function listen(
   options: ListenOptions,
@@ -41,8 +46,8 @@ export async function listen(
 ): Promise<Listener> {
   const limits = { ...http2Limits, headerMemory, badRequest: encodeBadRequest };
   const inFlight = new InFlightRequests();
-  const handlers = inFlight.counting(baseHandlers);
   const http2Connections = new WeakMap<Socket, Http2Connection>();
+  const handlers = chargingResponses(inFlight.counting(baseHandlers), http2Connections);
   const http1 = http1Server(handlers, bodies, headerMemory);
   const sockets = new Set<Socket>();
   const server = tls.createServer({
@@ -71,12 +76,23 @@ export async function listen(
       return;
     }
     const peer = peerOf(socket);
-    const accept = (stream: Http2Stream, headers: Headers) =>
-      new Http2Exchange(stream, headers, peer, handlers, bodies);
+    const accept = (stream: Http2Stream, headers: Headers): Http2Exchange => {
+      if (connectionGuard.isGuarded(socket))
+        connectionGuard.onRequest(
+          socket,
+          [...headers.keys(), ...headers.values()],
+          connection.openStreams === 1,
+        );
+      return new Http2Exchange(stream, headers, peer, handlers, bodies);
+    };
     const connection = serveSocket(socket, accept, limits);
+    const idleCheck = setInterval(() => connection.shutDownIfIdle(), idleCheckIntervalMs).unref();
+    socket.on("close", () => clearInterval(idleCheck));
     http2Connections.set(socket, connection);
     if (!server.listening) connection.shutDown();
   });
+  // A node's certificate may be revoked, so a node is authenticated only by its first request.
+  connectionGuard.protect(server, (socket) => socket.authorized && peerOf(socket).node === undefined);
   server.on("tlsClientError", (_error, socket) => socket.destroy());
   await new Promise<void>((resolve, reject) => {
     server.once("error", (error: NodeJS.ErrnoException) => {
@@ -116,5 +132,28 @@ export async function listen(
       return close();
     },
     close,
+  };
+}
+
+/** Charges unauthenticated connections for their responses, and sends GOAWAY to those that are about to expire. */
+function chargingResponses(
+  handlers: Http1Handlers,
+  http2Connections: WeakMap<Socket, Http2Connection>,
+): Http1Handlers {
+  return {
+    ...handlers,
+    handle(request, peer) {
+      const { socket } = peer;
+      const pending = handlers.handle(request, peer);
+      if (socket === undefined || !connectionGuard.isGuarded(socket)) return pending;
+      return pending.then((response) => {
+        connectionGuard.charge(
+          socket,
+          response.body instanceof Uint8Array ? response.body.length : streamedResponseBytes,
+        );
+        if (connectionGuard.isExpiring(socket)) http2Connections.get(socket)?.shutDown();
+        return response;
+      });
+    },
   };
 }

@@ -21,6 +21,7 @@ function readPeer(socket: TLSSocket): Peer {
   const user = certificate && certificateUser(certificate);
   const nodeName = user && nodeNameOf(user);
   return {
+    socket,
     certificateUser: user,
     ...(nodeName !== undefined && { node: { name: nodeName, socket } }),
     address: unmapIpv4(socket.remoteAddress ?? ""),

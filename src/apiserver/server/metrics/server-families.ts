@@ -2,6 +2,7 @@
  * Collects the API server's metric families for `/metrics`. A metric has upstream's name if it has the same meaning.
  */
 import type { MetricFamily } from "#lib/base/exposition.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { versionInfo } from "../discovery/pages.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import type { RequestMeter } from "./request-meter.ts";
@@ -45,6 +46,21 @@ export function serverFamilies({ meter, registry, inFlight, revision }: ServerMe
       help: "Build information, as reported by /version.",
       type: "gauge",
       samples: [{ labels: buildLabels(), value: 1 }],
+    },
+    {
+      name: "trivet_unauthenticated_connections",
+      help: "Number of open TLS connections whose client has not authenticated.",
+      type: "gauge",
+      samples: [{ value: connectionGuard.size }],
+    },
+    {
+      name: "trivet_unauthenticated_connections_closed_total",
+      help: "Number of unauthenticated connections that were closed, by reason: budget or timeout.",
+      type: "counter",
+      samples: Object.entries(connectionGuard.closed).map(([reason, value]) => ({
+        labels: { reason },
+        value,
+      })),
     },
     ...processFamilies(),
   ];

@@ -7,6 +7,7 @@ import type { Headers } from "#lib/http2/header-decoder.ts";
 import type { Http2Connection } from "#lib/http2/connection.ts";
 import { serveSocket } from "#lib/http2/serve-socket.ts";
 import type { Http2Stream, StreamReader } from "#lib/http2/stream.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { strongTls } from "#lib/tls/server.ts";
 import type { Pages } from "./plain-http.ts";
 import { serveHttp2Page, createHttp1Server } from "./plain-http.ts";
@@ -64,6 +65,7 @@ export async function startGrpcServer(options: GrpcServerOptions): Promise<GrpcS
     connections.add(connection);
     socket.on("close", () => connections.delete(connection));
   });
+  connectionGuard.protect(server);
   await new Promise<void>((resolve, reject) => {
     server.once("error", reject);
     server.listen(port, host, () => {

@@ -15,6 +15,7 @@ import { joinHostPort, splitHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { duplicateNodeError, FatalError } from "#lib/base/errors.ts";
 import { nextBackoffMs } from "#lib/base/backoff.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import type { NodeId } from "#datastore/raft/types.ts";
 import type { FormatRange } from "#datastore/store/format.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
@@ -120,6 +121,7 @@ export class TlsTransport implements PeerTransport {
     this.#addresses = options.addresses ?? new AddressBook();
     this.#server = createServer({ ...tlsOptions(options.tls), requestCert: true, rejectUnauthorized: true });
     this.#server.on("secureConnection", (socket) => this.#accept(socket));
+    connectionGuard.protect(this.#server);
     this.#server.on("tlsClientError", (error) => {
       options.logger.debug("rejected connection on peer port", { error: error.message });
     });

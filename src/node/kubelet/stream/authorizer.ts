@@ -10,6 +10,7 @@ import type { Credential } from "#lib/base/credential.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { getOwn } from "#lib/base/json.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import type { Client } from "#kube/client/types.ts";
 import { userTokenPrefix } from "#kube/contracts/users.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -73,6 +74,7 @@ export class AgentAuthorizer {
   async check(request: IncomingMessage): Promise<void> {
     const user = userFromCertificate(request.socket as TLSSocket) ?? (await this.#authenticateToken(request));
     if (user === undefined) throw new StatusError("Unauthorized", "Unauthorized");
+    connectionGuard.release(request.socket);
     // The API server is in this group, and must be able to serve logs before it can answer reviews.
     if (user.groups.includes("system:masters")) return;
     const [, first = ""] = new URL(request.url ?? "/", "https://agent").pathname.split("/");

@@ -10,6 +10,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { getOwn } from "#lib/base/json.ts";
 import { declaresBody, HeadMemoryBudget, Http1HeadTracker, maxHeadBytes } from "#lib/base/request-heads.ts";
 import { closeGracefully } from "#lib/base/sockets.ts";
+import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { replaceableCredentials, splitBundle } from "#lib/tls/credentials.ts";
 import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
@@ -71,6 +72,7 @@ export async function startAgentServer(
     shouldUpgradeCallback: ({ headers }) => !declaresBody(headers),
   });
   const replaceCredentials = replaceableCredentials(server, ca);
+  connectionGuard.protect(server);
   const authorizer = new AgentAuthorizer(context.client, context.clock, node.nodeName);
   const { pages, ownLog, calls } = options;
   const sources = { ...node, pages, ownLog, calls, usage: new UsageReader(context, node) };
