@@ -48,13 +48,13 @@ export function serverFamilies({ meter, registry, inFlight, revision }: ServerMe
       samples: [{ labels: buildLabels(), value: 1 }],
     },
     {
-      name: "trivet_unauthenticated_connections",
+      name: "apiserver_unauthenticated_connections",
       help: "Number of open TLS connections whose client has not authenticated.",
       type: "gauge",
       samples: [{ value: connectionGuard.size }],
     },
     {
-      name: "trivet_unauthenticated_connections_closed_total",
+      name: "apiserver_unauthenticated_connections_closed_total",
       help: "Number of unauthenticated connections that were closed, by reason: budget or timeout.",
       type: "counter",
       samples: Object.entries(connectionGuard.closed).map(([reason, value]) => ({
