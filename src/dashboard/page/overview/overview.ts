@@ -112,18 +112,13 @@ export function Overview({ onShown }: { onShown: () => void }): View {
       : div(".problems.idle", texts.problems.checking),
     div(
       ".glance",
-      status &&
-        div(
-          ".stack",
-          h(Members, { status }),
-          (nodes.items?.length ?? 0) > 1 && h(Risks, {}),
-          status.dailyBackups && backups(status, nowMs),
-        ),
+      status && div(".stack", h(Members, { status }), (nodes.items?.length ?? 0) > 1 && h(Risks, {})),
       nodes.items &&
         div(
           ".stack",
           h(Nodes, { nodes: nodes.items, pods: pods.value?.nodes ?? [], status, load }),
           latestChanges(status, nodes.items, nowMs),
+          status?.dailyBackups && backups(status, nowMs),
         ),
     ),
   );
