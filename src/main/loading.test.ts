@@ -96,3 +96,13 @@ test("the warm-up loads every module that a node may load lazily, and no other c
   );
   assert.ok(!warmed.includes(import.meta.resolve("#lab/lab.ts")));
 });
+
+test("daily backups load neither the backup controller nor the code that restores", () => {
+  const loaded = loadedBy(["./serve.ts", "./roles/control-plane.ts"]);
+  const unwanted = /\/backup\/(controller|take|backup-values|recover|restore)\.ts$/;
+  assert.ok(loaded.includes(import.meta.resolve("#ops/backup/daily.ts")));
+  assert.deepEqual(
+    loaded.filter((url) => unwanted.test(url)),
+    [],
+  );
+});

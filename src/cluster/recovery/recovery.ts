@@ -4,12 +4,10 @@
  * replica the only voter. `planRecovery` is a pure function of the surveys that decides whether recovery is allowed,
  * and from which node.
  */
-import { join } from "node:path";
 import * as v from "valibot";
 import { json, requireAdministrator, withStatusErrors } from "#cluster/state/management-route.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
-import { requestRecovery, surveyDirectory } from "#datastore/replica/backup/recover.ts";
 import type { MemberRecord, ReplicaHandle, ReplicaSurvey } from "#datastore/replica/types.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 
@@ -91,20 +89,6 @@ export function createDatastoreIdRoute(replica: Pick<ReplicaHandle, "status">): 
     if (!ready) throw new StatusError("ServiceUnavailable", "the datastore has no quorum");
     return json(200, { id: clusterId });
   });
-}
-
-/**
- * Reads the log position of a stopped node. Returns undefined if it has no replica, and throws FatalError if the
- * replica is corrupt.
- */
-export function surveyStoppedNode(dataDir: string): Survey | undefined {
-  return surveyDirectory(join(dataDir, "replica"));
-}
-
-/** Makes a stopped node the only voter at its next start. */
-export function recoverStoppedNode(dataDir: string, plan: RecoveryPlan, nowMs: number): void {
-  const lost = plan.lost.map(({ name }) => name);
-  requestRecovery(join(dataDir, "replica"), { term: plan.term, timeMs: nowMs, lost });
 }
 
 function nameOf(survey: Survey): string {

@@ -10,7 +10,8 @@ import { errorMessage, NotRunningError, StatusError } from "#lib/base/errors.ts"
 import { splitHostPort } from "#lib/base/host-port.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { RecoveryPlan, Survey } from "#cluster/recovery/recovery.ts";
-import { planRecovery, recoverStoppedNode, surveyStoppedNode } from "#cluster/recovery/recovery.ts";
+import { planRecovery } from "#cluster/recovery/recovery.ts";
+import { recoverStoppedNode, surveyStoppedNode } from "#cluster/recovery/stopped-node.ts";
 import { isPortOpen } from "#lib/host/port-check.ts";
 import { kubeconfigPath } from "#lib/host/paths.ts";
 import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
