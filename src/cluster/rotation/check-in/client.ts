@@ -7,6 +7,7 @@ import { keyHashOf } from "#cluster/pki/node-credentials.ts";
 import { isBefore } from "#cluster/pki/phases.ts";
 import { firstToSucceed } from "#lib/async/staggered.ts";
 import { errorMessage } from "#lib/base/errors.ts";
+import { equalJson } from "#lib/base/json.ts";
 import { parseJson, tryParseJson } from "#lib/base/validate.ts";
 import { callServer, responseError } from "./exchange.ts";
 import type { CheckIn, CheckInResult } from "./exchange.ts";
@@ -24,23 +25,23 @@ import { checkInPath } from "./route.ts";
 const headStartMs = 1000;
 
 /**
- * Returns the first confirmed result, or else the most advanced. A server without a quorum may have been removed, so its
- * response never ends the search. Rejects if no server responds usefully.
+ * Returns the first result that is confirmed or changes the keys. A server without a quorum may have been removed, so the
+ * search continues if it has nothing new. Rejects if no server responds usefully.
  */
 export async function sendCheckIn(checkIn: CheckIn, endpoints: readonly string[]): Promise<CheckInResult> {
-  let best: CheckInResult | undefined;
+  let unchanged: CheckInResult | undefined;
   const oldServers: string[] = [];
   const attempt = async (endpoint: string, lost: AbortSignal): Promise<CheckInResult> => {
     const result = await checkInAt(endpoint, { ...checkIn, signal: AbortSignal.any([checkIn.signal, lost]) });
     if (result === undefined) oldServers.push(endpoint);
-    else if (result.status !== "unconfirmed") return result;
-    else if (best === undefined || isBefore(best.keys.position, result.keys.position)) best = result;
+    else if (result.status !== "unconfirmed" || !equalJson(result.keys, checkIn.keys)) return result;
+    else unchanged = result;
     throw new Error("the server has not confirmed the check-in");
   };
   try {
     return await firstToSucceed(endpoints, { headStartMs, attempt, discard: () => undefined });
   } catch (cause) {
-    if (best !== undefined) return best;
+    if (unchanged !== undefined) return unchanged;
     if (oldServers.length > 0)
       return (await import("./old-servers.ts")).renewAtOldServers(checkIn, oldServers);
     const failures = (cause as AggregateError).errors.map(
