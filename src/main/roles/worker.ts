@@ -70,6 +70,8 @@ async function stopRemovedNode({ lifecycle, logger }: NodeContext, follower: Key
   logger.error(
     'this node was removed from the cluster and is stopping its pods: run "trivet reset --keep-volumes --yes"',
   );
+  // Stay alive until the stop signal, or the supervisor would restart the node again and again.
+  setInterval(() => undefined, 60_000);
   try {
     await follower.close();
     await lifecycle.shutDown();
