@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
@@ -56,7 +56,7 @@ export async function checkUsers(t: TestContext, lab: TestLab): Promise<void> {
     await waitFor("the author", async () => (await trivet("history pod web -n team")).includes("alice"));
     const auditLog = `${lab.node("n1").dataDir}/audit/audit.log`;
     for (const text of ['"username":"alice"', "/trivet/v1/users?name=alice"])
-      await waitFor(text, () => lab.do("exec", "n1", "--", "grep", "-F", text, auditLog));
+      await until(() => readFileSync(auditLog, "utf8").includes(text), text);
   });
 
   await t.test("revocation closes watches and exec sessions on all nodes, and cannot be undone", async () => {
