@@ -6,6 +6,10 @@ import { statfsSync } from "node:fs";
 import { join } from "node:path";
 import { waitForProcessExit } from "#lib/host/processes.ts";
 import { errorMessage, hasCode } from "#lib/base/errors.ts";
+import { readIssuedKeys } from "#cluster/pki/issued-keys.ts";
+import { readTrust } from "#cluster/pki/key-state.ts";
+import { isBefore } from "#cluster/pki/phases.ts";
+import type { NodeRole } from "#cluster/state/token.ts";
 import { listCopyIds } from "#cluster/state/volume-copies.ts";
 import { installationKind } from "#release/install.ts";
 import { ReleaseStore } from "#release/release-store.ts";
@@ -87,11 +91,19 @@ async function gatherFacts(launcher: string, dataDir: string): Promise<NodeFacts
     freeBytes: freeBytes(dataDir),
     storedFormat: readStoredFormat(join(dataDir, "replica/state.db")),
     hasCopies: listCopyIds(dataDir).length > 0,
+    keys: readKeyFacts(dataDir, role),
     staged: releases.names().flatMap((each) => /^(.+)_[\da-f]+$/.exec(each)?.[1] ?? []),
     hasWayBack: canRollBack(local),
     previous: previous && versionOfTree(previous),
     lastMove: readLastMove(releases),
   };
+}
+
+function readKeyFacts(dataDir: string, role: NodeRole): NodeFacts["keys"] {
+  const { position } = role === "control-plane" ? readTrust(dataDir) : readIssuedKeys(dataDir, role);
+  // Other nodes are not told when the leader has finished.
+  const phase = role === "control-plane" ? "done" : "rekey";
+  return { generation: position.generation, isRotating: isBefore(position, { ...position, phase }) };
 }
 
 function freeBytes(directory: string): number {

@@ -52,6 +52,15 @@ test("replicated volumes block a downgrade to 0.2.0, even if only the node knows
   assert.deepEqual(planUpgrade(inputsOf(withCopies, { version: "0.3.0" })).risks, []);
 });
 
+test("an upgrade waits for a key rotation, and rotated keys rule out a release without rotation", () => {
+  const plan = (generation: number, isRotating: boolean, version: string) =>
+    planUpgrade(inputsOf([factsOf("a", { keys: { generation, isRotating } })], { version }));
+  assert.match(plan(2, true, "1.1.0").risks.join(), /is rotating its keys/);
+  assert.match(plan(2, false, "0.3.0").errors.join(), /0.3.0 cannot use keys that have been rotated/);
+  for (const { errors, risks } of [plan(2, false, "0.4.0"), plan(1, false, "0.3.0")])
+    assert.deepEqual([...errors, ...risks], []);
+});
+
 const incompatibleCases: [Partial<NodeFacts>, Partial<Target["manifest"]>, RegExp][] = [
   [{}, { architecture: "arm64" }, /next.deb is for arm64, and a is an amd64 machine/],
   [{ glibc: "2.9" }, { glibcMin: "2.34" }, /needs glibc 2.34 or later, and a has 2.9/],

@@ -6,6 +6,7 @@ import { kubernetesMin } from "#lib/base/version.ts";
 import { compareVersions, minorOf } from "#release/versions.ts";
 import { quorumRisk } from "./health.ts";
 import type { Health } from "./health.ts";
+import { rotatedKeysError, rotationRisk } from "./key-rotation.ts";
 import { downgradeRisk } from "./replicated-volumes.ts";
 import type { NodeFacts, Target } from "./steps.ts";
 
@@ -51,11 +52,15 @@ export function planUpgrade(inputs: UpgradeInputs): Plan {
     health,
   );
   const errors = outdated.map(
-    ({ facts, target }) => checkCompatibility(facts, target) ?? checkVersionSkew(inputs, target),
+    ({ facts, target }) =>
+      rotatedKeysError(facts, version) ??
+      checkCompatibility(facts, target) ??
+      checkVersionSkew(inputs, target),
   );
   const risks = [
     ...inputs.absent,
     ...inputs.nodes.map(({ facts }) => readinessProblem(facts)),
+    ...(moves.length === 0 ? [] : inputs.nodes.map(({ facts }) => rotationRisk(facts))),
     ...moves.map(({ name }) => quorumRisk(health, name)),
     ...moves.map(({ hasCopies }) =>
       hasCopies || health.volumes?.length ? downgradeRisk(version) : undefined,

@@ -63,6 +63,8 @@ export const factsSchema = v.object({
   storedFormat: v.optional(v.number()),
   /** Whether the node stores copies of replicated volumes. */
   hasCopies: v.optional(v.boolean()),
+  /** Absent before 0.4.0. */
+  keys: v.optional(v.object({ generation: v.number(), isRotating: v.boolean() })),
   /** Versions that are already staged. */
   staged: v.array(v.string()),
   /** Whether the files of the running release are available for a rollback. */
