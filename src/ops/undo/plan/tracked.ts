@@ -33,6 +33,8 @@ export function isTrackedName(object: KubeObject): boolean {
   const type = typeOf(object);
   const { namespace, name } = object.metadata;
   if (type === "ConfigMap" && name === "kube-root-ca.crt") return false;
+  if (type === "ConfigMap" && namespace === "kube-system" && name === "extension-apiserver-authentication")
+    return false;
   if (namespace === "default" && name === "kubernetes" && /^(Service$|Endpoint)/.test(type)) return false;
   if (name === "kubernetes" && type === "ServiceCIDR.networking.k8s.io") return false;
   return isTrackedKind(type);
