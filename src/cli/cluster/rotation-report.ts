@@ -61,8 +61,8 @@ export function describeResult(
     ],
     (lostNode !== undefined || isImmediate) && [
       "A rotation does not undo changes that were made with the old credentials. Review the history:",
-      "  trivet rollback all -A --to 24h --prune --dry-run   # what has changed in the last 24 hours",
-      "  trivet history KIND NAME -n NAMESPACE               # who changed an object",
+      "  trivet rollback all -A --to TIME --prune --dry-run   # what has changed since the loss",
+      "  trivet history KIND NAME -n NAMESPACE                # who changed an object",
     ],
     behind.length > 0 && [
       "",
@@ -85,6 +85,10 @@ export function describeFollowUp(goal: Goal, inventory: Inventory): string[] {
       `Only you can replace these, which ${goal.lostNode ? "the machine may have known" : "a lost machine or a leaked backup discloses"}:`,
       unchanged(goal, inventory),
     ),
+    section(
+      "These users keep their access, and their kubeconfigs still trust the old CA. After a leak, revoke all, and add those you know again:",
+      inventory.users,
+    ),
     section("Backups need attention:", inventory.backups.problems),
     section(
       "Restart these pods. Their API requests fail, because an environment variable or a subPath mount holds an old token:",
@@ -102,6 +106,7 @@ function invalidated({ hadSharedTokens }: Goal, inventory: Inventory): string[] 
   return lines(
     'administrator kubeconfigs on other machines: "trivet config" prints the new one',
     'any bootstrap tokens, tokens from "kubectl create token", and certificates from CertificateSigningRequests',
+    "any copies of the CA or the token keys (JWKS) that other systems verify clients with",
     listOf("copies of these token Secrets outside the cluster", inventory.tokenSecrets),
     listOf("the certificates and CA files of these upstream kubelets", inventory.upstreamKubelets),
     inventory.hasEtcdApi &&

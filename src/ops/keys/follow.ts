@@ -5,7 +5,6 @@ import type { RotationStatus } from "#cluster/rotation/messages.ts";
 import type { Progress } from "#lib/async/progress.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { waitUntil } from "#lib/async/wait.ts";
-import type { Clock } from "#lib/base/ports.ts";
 import type { KeysClient, Report } from "./keys-client.ts";
 
 export interface FollowOptions {
@@ -13,7 +12,6 @@ export interface FollowOptions {
   progress: Progress;
   /** The limit for each phase. */
   timeoutMs: number;
-  clock?: Clock;
 }
 
 const titles: Record<Exclude<Phase, "done">, string> = {
@@ -32,20 +30,21 @@ export async function followRotation(
   options: FollowOptions,
   initial?: RotationStatus,
 ): Promise<RotationStatus> {
-  const { client, progress, timeoutMs, clock = systemClock } = options;
+  const { client, progress, timeoutMs } = options;
   let status = initial ?? (await client.status());
   while (status.position.phase !== "done") {
     const { position } = status;
     await progress.step(titles[status.position.phase], async (report) => {
-      const startMs = clock.monotonicMs();
+      const startMs = systemClock.monotonicMs();
       const reportChange = withoutRepeats(report);
       async function hasAdvanced(): Promise<boolean> {
         status = await client.status(reportChange);
         if (isBefore(position, status.position)) return true;
-        if (clock.monotonicMs() - startMs >= quietMs) reportChange(`waiting for ${describeWait(status)}`);
+        if (systemClock.monotonicMs() - startMs >= quietMs)
+          reportChange(`waiting for ${describeWait(status)}`);
         return false;
       }
-      if (await waitUntil(hasAdvanced, { timeoutMs, intervalMs, clock })) return "done";
+      if (await waitUntil(hasAdvanced, { timeoutMs, intervalMs })) return "done";
       throw new Error(`timed out waiting for ${describeWait(status)}`);
     });
   }

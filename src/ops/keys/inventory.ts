@@ -5,6 +5,7 @@ import type { ApiClient } from "#kube/client/types.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import { validate } from "#lib/base/validate.ts";
 import { requireNode, withAdminClient } from "#ops/admin-client/node-access.ts";
+import { listUsers } from "#ops/admin-client/users.ts";
 import { readPolicy } from "#ops/backup/policy-client.ts";
 import { readEncryptionStatus } from "#ops/setup/encryption.ts";
 import { readStatus } from "#ops/status/node-status.ts";
@@ -17,6 +18,7 @@ export interface Inventory {
   applicationSecrets: string[];
   tokenSecrets: string[];
   upstreamKubelets: string[];
+  users: string[];
   hasExternalEtcd: boolean;
   hasEtcdApi: boolean;
   hasRegistry: boolean;
@@ -44,10 +46,14 @@ export async function takeInventory(dataDir: string, finishedMs: number): Promis
       client.list<Node>({ group: "", version: "v1", plural: "nodes" }),
       client.list<Pod>({ group: "", version: "v1", plural: "pods" }),
     ]);
+    // The pods of a removed node are deleted only after a delay.
+    const nodeNames = new Set(nodes.items.map(({ metadata }) => metadata.name));
+    const remainingPods = pods.items.filter(({ spec }) => nodeNames.has(spec?.nodeName));
     return {
       applicationSecrets: otherSecrets.filter((name) => !name.startsWith("kube-system/trivet-")),
       tokenSecrets,
       upstreamKubelets: nodes.items.map(nodeHealth).flatMap(({ name, version }) => (version ? [] : name)),
+      users: (await listUsers(dataDir)).map(({ name }) => name),
       hasExternalEtcd,
       hasEtcdApi: etcdApi !== undefined,
       hasRegistry: addons.enabled.includes("registry"),
@@ -60,7 +66,7 @@ export async function takeInventory(dataDir: string, finishedMs: number): Promis
         hasPassphrase: policy?.passphrase !== undefined,
         problems: status?.problems ?? [],
       },
-      pods: findStalePods(pods.items, tokenSecrets, finishedMs),
+      pods: findStalePods(remainingPods, tokenSecrets, finishedMs),
     };
   });
 }

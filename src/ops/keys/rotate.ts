@@ -2,6 +2,7 @@
 import type { RotationStatus } from "#cluster/rotation/messages.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { listSharedTokens } from "#ops/setup/membership.ts";
+import { readStatus } from "#ops/status/node-status.ts";
 import { followRotation, withoutRepeats } from "./follow.ts";
 import type { FollowOptions } from "./follow.ts";
 import { chooseGoal, readGoal, satisfies, writeGoal } from "./goal.ts";
@@ -27,6 +28,10 @@ export async function planKeyRotation(
 ): Promise<RotationPlan> {
   const { dataDir, client, progress, timeoutMs } = options;
   const report = withoutRepeats((detail) => progress.line(`  ${detail}`));
+  // This is only a hint: the next call reports a node that does not respond.
+  const datastore = (await readStatus(dataDir).catch(() => undefined))?.highAvailability;
+  if (datastore !== undefined && datastore.external === undefined && datastore.failuresToQuorumLoss < 0)
+    report('waiting for a quorum; if the missing voters are permanently lost, run "trivet recover" first');
   const status = await client.status(report);
   const stored = readGoal(dataDir);
   const goal = chooseGoal(request, status, stored, Date.now());

@@ -1,0 +1,186 @@
+/** Runs rotations and lock-outs against a model of the cluster. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import type { TestContext } from "node:test";
+import { initialPosition, phases } from "#cluster/pki/phases.ts";
+import type { Position } from "#cluster/pki/phases.ts";
+import type { RotationStatus } from "#cluster/rotation/messages.ts";
+import type { NodeRole } from "#cluster/state/token.ts";
+import { Progress } from "#lib/async/progress.ts";
+import { NotRunningError, StatusError } from "#lib/base/errors.ts";
+import { chooseGoal, readGoal, removeGoal } from "./goal.ts";
+import type { RotationRequest } from "./goal.ts";
+import { retryWhileUnavailable } from "./keys-client.ts";
+import type { KeysClient } from "./keys-client.ts";
+import { selectObstacles } from "./obstacles.ts";
+import { rotateKeys } from "./rotate.ts";
+
+const [routine, immediate] = [{ isImmediate: false }, { isImmediate: true }];
+const lockOut = (name: string, argument = name): RotationRequest => ({
+  ...routine,
+  lostNode: { name, argument },
+});
+
+/** Advances by one phase at each query, unless n1 has an error. */
+class ModelCluster implements KeysClient {
+  readonly roles = new Map<string, NodeRole>([
+    ["n1", "control-plane"],
+    ["n2", "control-plane"],
+    ["worker", "worker"],
+    ["witness", "witness"],
+  ]);
+  readonly events: string[] = [];
+  position: Position = initialPosition;
+  error: string | undefined;
+
+  async status(): Promise<RotationStatus> {
+    const { error } = this;
+    const next = error === undefined ? phases[phases.indexOf(this.position.phase) + 1] : undefined;
+    const position = (this.position = { ...this.position, phase: next ?? this.position.phase });
+    const nodes = Array.from(this.roles, ([name, role]) => ({
+      name,
+      role,
+      isOnline: true,
+      isVoter: false,
+      position,
+      ...(name === "n1" && error !== undefined && { position: initialPosition, error }),
+    }));
+    return { position, nodes, secrets: [], obstacles: [] };
+  }
+
+  start(generation: number, isImmediate: boolean): Promise<RotationStatus> {
+    assert.partialDeepStrictEqual(this.position, { generation: generation - 1, phase: "done" });
+    this.events.push(isImmediate ? "immediate" : "routine");
+    this.position = { generation, phase: "accept", isImmediate };
+    return this.status();
+  }
+
+  async removeNode(name: string): ReturnType<KeysClient["removeNode"]> {
+    if (!this.roles.delete(name))
+      return this.events.includes(`remove ${name}`) ? "already removed" : "unknown";
+    this.events.push(`remove ${name}`);
+    return "removed";
+  }
+}
+
+const cases: [title: string, running: RotationRequest | undefined, RotationRequest, events: string[]][] = [
+  ["a rotation is routine by default", undefined, routine, ["routine"]],
+  ["a rotation in progress is followed", routine, routine, []],
+  ["a routine rotation does not count as an immediate one", routine, immediate, ["immediate"]],
+  ["a control-plane node is locked out immediately", undefined, lockOut("n2"), ["remove n2", "immediate"]],
+  ["a worker's lock-out is routine", undefined, lockOut("worker"), ["remove worker", "routine"]],
+  ["a witness's lock-out is routine", undefined, lockOut("witness"), ["remove witness", "routine"]],
+  [
+    "a lock-out needs a rotation that starts after the removal",
+    immediate,
+    lockOut("n2"),
+    ["remove n2", "immediate"],
+  ],
+];
+for (const [title, running, request, events] of cases)
+  test(title, async (t) => {
+    const { cluster, run } = setUp(t);
+    if (running) cluster.position = { generation: 2, phase: "accept", ...running };
+    await run(request);
+    assert.deepEqual([cluster.events, cluster.position.phase], [events, "done"]);
+  });
+
+test("an interrupted command resumes, even if the cluster has finished, and the next one rotates again", async (t) => {
+  for (const phase of ["sign", "done"] as const)
+    for (const [first, again] of [
+      [routine, routine],
+      [lockOut("n2"), lockOut("n2")],
+      [lockOut("worker", "192.0.2.3"), lockOut("192.0.2.3")],
+    ] as const) {
+      const { cluster, run, interrupt } = setUp(t);
+      await interrupt(first, phase);
+      await run(again);
+      assert.partialDeepStrictEqual(cluster.position, { generation: 2, phase: "done" });
+      await run(first);
+      assert.equal(cluster.position.generation, 3);
+    }
+});
+
+test("an interrupted command does not stand in for a later or stricter one", async (t) => {
+  const { cluster, run, interrupt } = setUp(t);
+  async function assertRotates(...command: Parameters<typeof run>): Promise<void> {
+    const { generation } = cluster.position;
+    await run(...command);
+    assert.equal(cluster.position.generation, generation + 1);
+  }
+  await interrupt(routine);
+  await assertRotates(immediate);
+  await interrupt(immediate);
+  await assertRotates(immediate, Date.now() + 25 * 3_600_000);
+  await interrupt(immediate);
+  await cluster.removeNode("worker");
+  await assertRotates(lockOut("worker"));
+  await interrupt(lockOut("n2"));
+  cluster.roles.set("n2", "control-plane");
+  await assertRotates(lockOut("n2"));
+});
+
+test("a node that was removed earlier can be locked out, but a misspelled name rotates nothing", async (t) => {
+  const { cluster, run } = setUp(t);
+  await assert.rejects(run(lockOut("n22")), /there is no node "n22"/);
+  await cluster.removeNode("n2");
+  await run(lockOut("n2"));
+  assert.deepEqual(cluster.events, ["remove n2", "immediate"]);
+});
+
+test("calls outlast restarts and retired certificates, but not a refusal", async () => {
+  const errors = [
+    new NotRunningError("down"),
+    new StatusError("Unauthorized", "old"),
+    new StatusError("Conflict", "too old"),
+  ];
+  await assert.rejects(
+    retryWhileUnavailable(() => Promise.reject(errors.shift()), 60_000),
+    /too old/,
+  );
+});
+
+test("old, downgraded and revertible nodes are obstacles, unless they are being locked out", () => {
+  const obstacles = ["old", "lost"].map((node) => ({ node, message: `${node} has no report` }));
+  const releases = [
+    { name: "downgraded", version: "0.3.0" },
+    { name: "on-trial", version: "0.4.0", previous: "0.3.0" },
+    { name: "on-trial", version: "0.4.0" },
+    { name: "lost", version: "0.1.0" },
+    { name: "current", version: "0.4.0" },
+    { name: "upstream" },
+  ];
+  assert.match(
+    selectObstacles({ obstacles }, releases, "lost").join("\n"),
+    /^old has no report\n.*"downgraded" is too old.*\n.*"on-trial" can still roll back.*$/,
+  );
+});
+
+function setUp(t: TestContext) {
+  const dataDir = mkdtempSync(join(tmpdir(), "trivet-keys-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const cluster = new ModelCluster();
+  const options = {
+    dataDir,
+    client: cluster,
+    timeoutMs: 0,
+    progress: new Progress(() => undefined, Date.now),
+  };
+  async function run(request: RotationRequest, nowMs = Date.now()): Promise<void> {
+    const [status, stored] = [await cluster.status(), readGoal(dataDir)];
+    const goal = chooseGoal(request, status, stored, nowMs);
+    await rotateKeys(options, { status, goal, isResumed: goal === stored });
+    removeGoal(dataDir);
+  }
+  /** Lets the command time out, and the cluster continue to `phase`. */
+  async function interrupt(request: RotationRequest, phase: Position["phase"] = "done"): Promise<void> {
+    cluster.error = "the disk is full";
+    await assert.rejects(run(request), /waiting for n1 \(the disk is full\).*run the same command again/);
+    cluster.error = undefined;
+    cluster.position = { ...cluster.position, phase };
+  }
+  return { cluster, run, interrupt };
+}
