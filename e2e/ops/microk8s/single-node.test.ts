@@ -158,7 +158,7 @@ configs:
       await host.sh("sudo trivet refresh-certs -c"),
       /^The CA certificate will expire in \d+ days\.$/m,
     );
-    await assert.rejects(host.sh("sudo trivet refresh-certs -e ca.crt"), /CA cannot be replaced/);
+    await assert.rejects(host.sh("sudo trivet refresh-certs -e ca.crt"), /trivet rotate-keys/);
     await assert.rejects(host.sh(`sudo trivet remove-node ${host.address}:19001`), /"n1" is this node/);
   });
 

@@ -53,9 +53,11 @@ export async function refreshCertsCommand(
   caDirectory: string | undefined,
   { dataDir, check, cert, undo }: { dataDir: string; check?: boolean; cert?: string; undo?: boolean },
 ): Promise<void> {
-  if (caDirectory !== undefined || cert === "ca.crt")
+  if (caDirectory !== undefined)
+    throw new Error('a CA of your own is not supported: "trivet rotate-keys" generates a new one');
+  if (cert === "ca.crt")
     throw new Error(
-      'the CA cannot be replaced: renew the other certificates with "--cert server.crt", or create a new cluster',
+      'the CA is replaced together with all other keys, on all nodes: run "trivet rotate-keys"',
     );
   if (undo)
     throw new Error("there is nothing to undo: a renewal keeps the CA, and the old certificates stay valid");

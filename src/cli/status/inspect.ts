@@ -2,7 +2,7 @@
 import { kubeconfigPath } from "#lib/host/paths.ts";
 import { renewDays } from "#cluster/pki/certificates.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
-import { listCertificates, renewCertificates } from "#ops/inspect/certificates.ts";
+import { authorityWarnings, listCertificates, renewCertificates } from "#ops/inspect/certificates.ts";
 import type { CertificateInfo } from "#ops/inspect/certificates.ts";
 import { clockProblem } from "#ops/service/host-problems.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
@@ -18,12 +18,14 @@ export async function certsCommand(
   if (flags.renew === true) {
     const renewed = await renewCertificates(flags.dataDir);
     const details =
-      renewed && `: ${renewed.join(", ")}; update your copies of ${kubeconfigPath(flags.dataDir)}`;
+      renewed &&
+      `: ${renewed.join(", ")}; update the copies of ${kubeconfigPath(flags.dataDir)} on other machines`;
     context.progress.line(`  renewed and in use${details ?? ""}`);
   }
   const certificates = listCertificates(flags.dataDir, Date.now());
   const problem = clockProblem(flags.dataDir);
-  if (problem !== undefined) context.progress.line(`warning: ${problem}`);
+  for (const warning of problem === undefined ? authorityWarnings(flags.dataDir, Date.now()) : [problem])
+    context.progress.line(`warning: ${warning}`);
   context.print(flags.format === "json" ? json(certificates) : certificateTable(certificates));
 }
 
@@ -35,7 +37,7 @@ export function certificateTable(certificates: readonly CertificateInfo[]): stri
       each.subject,
       each.ends,
       String(each.daysLeft),
-      each.isAuthority ? "never" : `${renewDays} days before expiry`,
+      each.isAuthority ? "trivet rotate-keys" : `${renewDays} days before expiry`,
     ]),
   );
 }

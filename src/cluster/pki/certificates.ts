@@ -6,6 +6,7 @@
  */
 import { createHash, createPrivateKey, X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
+import { expiredAuthorityAdvice } from "#cluster/state/clock-problems.ts";
 import { inSigningProcess } from "./signing-process.ts";
 import type { KeyAndCertificate } from "./signing.ts";
 
@@ -72,17 +73,14 @@ export function certificateCovers(
   );
 }
 
-/**
- * Returns a warning for each CA that expires within a year, because a node cannot renew CAs. The keys of `certificates`
- * are the descriptions used in the warnings.
- */
-export function expiryWarnings(
-  certificates: Readonly<Record<string, { certificate: string; advice: string }>>,
-  nowMs: number,
-): string[] {
-  return Object.entries(certificates).flatMap(([description, { certificate, advice }]) => {
+/** Returns a warning for each CA that expires within a year. The keys of `certificates` describe the CAs. */
+export function expiryWarnings(certificates: Readonly<Record<string, string>>, nowMs: number): string[] {
+  return Object.entries(certificates).flatMap(([description, certificate]) => {
     const days = Math.floor(daysLeft(certificate, nowMs));
     if (days > warnDays) return [];
-    return [`${description} ${days < 0 ? "has expired" : `expires in ${days} days`}; ${advice}`];
+    if (days < 0) return [`${description} has expired; ${expiredAuthorityAdvice}`];
+    return [
+      `${description} expires in ${days} days, and all its certificates with it; run "trivet rotate-keys" on a control-plane node before then`,
+    ];
   });
 }

@@ -87,12 +87,14 @@ test("warns a year before a CA expires", async (t) => {
   const {
     trust: { signer: authorities },
   } = await ensureNodePki(dataDir, identity, startMs);
-  const expiring = { "the authority": { certificate: authorities.peer.certificate, advice: "do this" } };
+  const expiring = { "the authority": authorities.peer.certificate };
   assert.deepEqual(expiryWarnings(expiring, startMs), []);
   assert.deepEqual(expiryWarnings(expiring, startMs + 3_349.5 * dayMs), [
-    "the authority expires in 300 days; do this",
+    'the authority expires in 300 days, and all its certificates with it; run "trivet rotate-keys" on a control-plane node before then',
   ]);
-  assert.deepEqual(expiryWarnings(expiring, startMs + 3_651 * dayMs), ["the authority has expired; do this"]);
+  assert.deepEqual(expiryWarnings(expiring, startMs + 3_651 * dayMs), [
+    'the authority has expired; restore a backup with "trivet restore FILE --new-keys"',
+  ]);
 });
 
 test("checks certificates daily, even after a failure", async () => {

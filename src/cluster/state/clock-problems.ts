@@ -10,6 +10,8 @@ const maxOffsetMs = 30_000;
 export const earliestTimeMs = Date.UTC(2026, 11, 1);
 
 export const clockAdvice = 'correct the clock (see "timedatectl")';
+/** A rotation needs connections between the nodes, which an expired CA prevents. */
+export const expiredAuthorityAdvice = 'restore a backup with "trivet restore FILE --new-keys"';
 
 /** Explains why one of this node's certificates is not valid at `nowMs`. Returns undefined if all are valid. */
 export function certificateTimeProblem(dataDir: string, nowMs: number): string | undefined {
@@ -24,7 +26,7 @@ export function certificateTimeProblem(dataDir: string, nowMs: number): string |
     if (nowMs < validFromDate.getTime())
       return `${clock}, so the certificate ${file} is not yet valid; ${clockAdvice} or, if the clock was ahead when the cluster was created, wait until ${validFromDate.toISOString()}`;
     if (nowMs <= validToDate.getTime()) continue;
-    const ownRemedy = ca ? "create a new cluster" : 'run "trivet restart" to renew the certificate';
+    const ownRemedy = ca ? expiredAuthorityAdvice : 'run "trivet restart" to renew the certificate';
     const remedy = canSign
       ? ownRemedy
       : "the running node replaces it as soon as it reaches a control-plane node";

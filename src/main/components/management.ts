@@ -105,13 +105,6 @@ function addonNames(host: AddonHost | undefined): { enabled: string[]; disabled:
   return { enabled: names(true), disabled: names(false) };
 }
 
-function expiringAuthorities({
-  trust: { signer: authorities },
-}: NodePki): Parameters<typeof expiryWarnings>[0] {
-  const advice =
-    "all cluster certificates expire with it, and it cannot be replaced in a running cluster: create a new cluster before then";
-  return {
-    "the cluster CA": { certificate: authorities.cluster.certificate, advice },
-    "the datastore CA": { certificate: authorities.peer.certificate, advice },
-  };
+function expiringAuthorities({ trust: { signer } }: NodePki): Record<string, string> {
+  return { "the cluster CA": signer.cluster.certificate, "the datastore CA": signer.peer.certificate };
 }

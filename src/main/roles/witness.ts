@@ -54,16 +54,10 @@ export async function startWitness(
     },
   });
   lifecycle.add("datastore", { close: () => replica.stop() });
-  const expiring = () => ({
-    "the datastore CA": {
-      certificate: follower.keys.newestCa,
-      advice: "all cluster certificates expire with it: create a new cluster before then",
-    },
-  });
   const statusServer = await serveWitnessStatus(dataDir, () => {
     const datastore = replica.opened.node.status();
     const warnings = [
-      ...expiryWarnings(expiring(), systemClock.nowMs()),
+      ...expiryWarnings({ "the datastore CA": follower.keys.newestCa }, systemClock.nowMs()),
       ...memberWarnings(datastore.members),
       ...slowDiskWarnings(datastore.members),
     ];

@@ -98,7 +98,7 @@ test("a status warning is split into a cause and a next step", () => {
     members: [],
     decisions: [],
   };
-  const warnings = ["the cluster CA expires in 9 days; create a new cluster before then"];
+  const warnings = ["the cluster CA expires in 9 days; rotate the keys before then"];
   const [stopped, certificate] = statusProblems({ node: "n1", version: "", highAvailability, warnings });
   assert.equal(stopped?.title, "Writes have stopped");
   assert.deepEqual([certificate?.cause, certificate?.nextStep], warnings[0]!.split("; "));

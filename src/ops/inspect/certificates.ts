@@ -4,7 +4,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import * as v from "valibot";
 import { waitUntil } from "#lib/async/wait.ts";
-import { daysLeft } from "#cluster/pki/certificates.ts";
+import { daysLeft, expiryWarnings } from "#cluster/pki/certificates.ts";
 import { queryManagement } from "#ops/admin-client/management-client.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { findNode, renewalSignal } from "#ops/service/process-control.ts";
@@ -17,7 +17,7 @@ export interface CertificateInfo {
   subject: string;
   ends: string;
   daysLeft: number;
-  /** True for a CA, which is never renewed. */
+  /** True for a CA, which only a key rotation replaces. */
   isAuthority: boolean;
 }
 
@@ -55,6 +55,14 @@ export function listCertificates(dataDir: string, nowMs: number): CertificateInf
       .filter((file) => file.endsWith(".crt"))
       .map((file) => readCertificateInfo(dataDir, `${directory}/${file}`, nowMs));
   });
+}
+
+export function authorityWarnings(dataDir: string, nowMs: number): string[] {
+  return listCertificates(dataDir, nowMs)
+    .filter(({ isAuthority }) => isAuthority)
+    .flatMap(({ file }) =>
+      expiryWarnings({ [`the CA ${file}`]: readFileSync(join(dataDir, file), "utf8") }, nowMs),
+    );
 }
 
 function readCertificateInfo(dataDir: string, file: string, nowMs: number): CertificateInfo {

@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { extract } from "tar-stream";
-import { listCertificates, renewCertificates } from "./certificates.ts";
+import { authorityWarnings, listCertificates, renewCertificates } from "./certificates.ts";
+import { createSuccessor } from "#cluster/pki/authorities.ts";
+import { readAuthorities, writeKeyState } from "#cluster/pki/key-state.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import { certificateTable } from "#cli/status/inspect.ts";
 import { redactSecrets } from "./redact.ts";
@@ -35,6 +37,22 @@ test("the bundle contains the available data, notes missing data, and has no sec
   await assert.rejects(writeSupportBundle(context, dataDir, output), /already exists: choose another name/);
 });
 
+test("the bundle has no key of either generation, even if the key file was logged", async (t) => {
+  const { dataDir, context } = await stoppedNode(t);
+  const old = readAuthorities(dataDir);
+  const generations = [old, await createSuccessor(old, Date.now())];
+  writeKeyState(dataDir, { position: { generation: 2, phase: "sign", isImmediate: false }, generations });
+  writeFileSync(join(dataDir, "trivet.log"), readFileSync(join(dataDir, "pki", "keys.json")));
+  writeFileSync(join(dataDir, "pki", "unknown.json"), "5ec2e75ec2e7");
+  const { path } = await writeSupportBundle(context, dataDir, join(dataDir, "report.tar.gz"));
+  const all = [...(await unpack(readFileSync(path))).values()].join("\n");
+  assert.match(all, /trivet-ca-2/);
+  assert.doesNotMatch(all, /5ec2e75ec2e7/);
+  for (const { cluster, peer, serviceAccountKey } of generations)
+    for (const key of [cluster.key, peer.key, serviceAccountKey])
+      assert.ok(!all.includes(key.split("\n")[2]!));
+});
+
 test("certificates are listed with their expiry dates", async (t) => {
   const { dataDir } = await stoppedNode(t);
   const nowMs = Date.now();
@@ -56,6 +74,11 @@ test("certificates are listed with their expiry dates", async (t) => {
   assert.match(
     certificateTable(listCertificates(dataDir, nowMs)),
     /pki\/agent\.crt +system:node:n1 +\d{4}-\d\d-\d\d +36[45] +90 days before/,
+  );
+  assert.deepEqual(authorityWarnings(dataDir, nowMs), []);
+  assert.match(
+    authorityWarnings(dataDir, nowMs + 3400 * dayMs).join(),
+    /pki\/ca\.crt expires in .*trivet rotate-keys/,
   );
   await assert.rejects(renewCertificates(dataDir), /trivet up|start/);
   writeFileSync(join(dataDir, "pki", "agent.crt"), "nonsense");
