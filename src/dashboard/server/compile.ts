@@ -83,10 +83,18 @@ export function readSources(): Map<string, Source> {
 export function compileForBrowser(source: Source): string {
   const modules = source.map(({ name, text, hasTypes }) => ({
     name,
-    // Node replaces types with spaces, so an interface leaves lines that contain nothing else.
-    text: hasTypes ? stripTypeScriptTypes(text).replace(/^ +\n/gm, "") : text,
+    text: hasTypes ? stripTypes(text) : text,
   }));
   return modules.length === 1 ? modules[0]!.text : bundleModules(modules, `./${mainName}`);
+}
+
+/** Node replaces types with spaces, at the same offsets. This drops the resulting gaps and blank lines. */
+function stripTypes(source: string): string {
+  return stripTypeScriptTypes(source)
+    .replace(/(?<=\S) +(?=[ ,;()])/g, (spaces, offset: number) =>
+      source.startsWith(spaces, offset) ? spaces : "",
+    )
+    .replace(/^ +\n/gm, "");
 }
 
 /** Reads a module and rewrites its imports. `specifierFor` maps the path of an imported module to the new specifier. */

@@ -5,7 +5,7 @@ import { join, posix } from "node:path";
 import { after, test } from "node:test";
 import type { HttpRequest } from "#lib/base/http.ts";
 import { StaticFiles } from "./files.ts";
-import { readSources } from "./compile.ts";
+import { compileForBrowser, readSources } from "./compile.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "trivet-dashboard-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -32,6 +32,11 @@ test("the initial load has few, small files, and none of the large libraries", a
   const gzipped = await Promise.all(referenced.map((name) => read(name, { "accept-encoding": "gzip" })));
   assert.ok(Buffer.concat(gzipped).length < 60_000 && referenced.length <= 3);
   assert.doesNotMatch(String(await read(referenced.at(-1)!)), /codemirror|xterm|uplot|lib_yaml/);
+});
+
+test("types leave no gaps, and strings keep their spaces", () => {
+  const text = 'const a: "é…😀" = f<T>(b as B, "  ,  ");';
+  assert.match(compileForBrowser([{ name: "a", text, hasTypes: true }]), /= f\(b, " {2}, {2}"\);$/);
 });
 
 test("every module that the page can reach is served", async () => {
