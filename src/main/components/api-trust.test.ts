@@ -30,6 +30,7 @@ import { trustOf } from "#cluster/pki/trust.ts";
 import { rotationKey } from "#cluster/rotation/records.ts";
 import { writeStored } from "#cluster/state/stored-json.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
+import { failPendingCertificates } from "#control-plane/manager/pending-certificates.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { until } from "#lib/testing/until.test-support.ts";
@@ -169,8 +170,9 @@ for (const isImmediate of [false, true])
   test(`the controllers follow ${isImmediate ? "an immediate" : "a routine"} rotation`, async (t) => {
     const { server, backend, currentPki, send, get, advance } = await startNode(t);
     const user = { name: "controllers", groups: ["system:masters"] };
+    const client = createComponentClient((request) => server.handler({ ...request, user }));
     const manager = startManager({
-      client: createComponentClient((request) => server.handler({ ...request, user })),
+      client,
       onLeadership: (callback) => backend.onLeadership(callback),
       clock: systemClock,
       random: systemRandom,
@@ -197,17 +199,22 @@ for (const isImmediate of [false, true])
       signerName: "kubernetes.io/kube-apiserver-client",
       usages: ["client auth"],
     };
-    await send("POST", requests, { metadata: { name: "alice" }, spec });
-    await send("PATCH", `${requests}/alice/approval`, {
-      status: { conditions: [{ type: "Approved", status: "True" }] },
-    });
-    const certificate = async () => atob((await get(`${requests}/alice`)).status.certificate ?? "");
+    const approve = async (name: string): Promise<void> => {
+      await send("POST", requests, { metadata: { name }, spec });
+      await send("PATCH", `${requests}/${name}/approval`, {
+        status: { conditions: [{ type: "Approved", status: "True" }] },
+      });
+    };
+    const certificate = async (name: string) =>
+      atob((await get(`${requests}/${name}`)).status.certificate ?? "");
+    await approve("early");
+    await send("POST", requests, { metadata: { name: "unapproved" }, spec });
 
     const tokens = isImmediate
       ? { accept: 1, sign: 1, retire: 1, rekey: 2 }
       : { accept: 1, sign: 1, refresh: 2, retire: 2, rekey: 2 };
     for (const [phase, generation] of Object.entries(tokens)) {
-      assert.equal(await certificate(), "");
+      assert.equal(await certificate("early"), "");
       await advance(at(phase as Phase, isImmediate));
       const bundle = currentPki.pki.trust.bundles.cluster;
       await until(
@@ -219,8 +226,17 @@ for (const isImmediate of [false, true])
         return data?.["ca.crt"] === btoa(bundle) && generationOfToken(atob(data.token)) === generation;
       }, `the Secret of ${phase}`);
     }
-    await until(async () => (await certificate()) !== "", "the certificate");
-    assert.ok(certificateCovers(await certificate(), second.cluster.certificate, []));
+    if (isImmediate) await failPendingCertificates(client, Date.now());
+    await approve("late");
+    await advance(at("done", isImmediate));
+    for (const name of isImmediate ? ["late"] : ["early", "late"]) {
+      await until(async () => (await certificate(name)) !== "", "the certificate");
+      assert.ok(certificateCovers(await certificate(name), second.cluster.certificate, []));
+    }
+    for (const name of isImmediate ? ["early", "unapproved"] : []) {
+      const { status } = await get(`${requests}/${name}`);
+      assert.deepEqual([status.conditions.at(-1).type, status.certificate], ["Failed", undefined]);
+    }
   });
 
 test("a lock-out stores no new credential while any API server may accept the old ones", async () => {
@@ -230,7 +246,10 @@ test("a lock-out stores no new credential while any API server may accept the ol
     for (const kind of ["certificates", "tokens"] as const)
       if (rotation?.withholds(kind)) withheld[kind].push(phase);
   }
-  assert.deepEqual(withheld, { certificates: ["accept", "sign", "refresh", "retire"], tokens: ["retire"] });
+  assert.deepEqual(withheld, {
+    certificates: ["accept", "sign", "refresh", "retire", "rekey"],
+    tokens: ["retire"],
+  });
 });
 
 async function serveTls(

@@ -79,9 +79,9 @@ export function clusterTrustOf(currentPki: CurrentPki): ClusterTrust {
         const { position } = currentPki.pki.trust;
         // In `retire`, another API server may still accept the old keys.
         const { nodeKeys, tokenSigner } = keyUseAt(position);
-        return credential === "certificates"
-          ? position.generation > nodeKeys
-          : position.isImmediate && tokenSigner > nodeKeys;
+        if (credential === "tokens") return position.isImmediate && tokenSigner > nodeKeys;
+        // An immediate rotation fails the pending requests in `rekey`.
+        return position.isImmediate ? position.phase !== "done" : position.generation > nodeKeys;
       },
       onChange: (callback) => currentPki.onChange(callback),
     },

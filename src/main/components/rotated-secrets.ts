@@ -4,6 +4,8 @@ import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import { deleteBootstrapTokens, retireJoinTokens } from "#cluster/membership/retired-tokens.ts";
 import { replaceRegistryPasswords } from "#addons/registry/records.ts";
 import { replaceVolumeSecrets } from "#storage/replication/key-rotation.ts";
+import { failPendingCertificates } from "#control-plane/manager/pending-certificates.ts";
+import { systemClock } from "#lib/async/system-clock.ts";
 import type { RotatedSecret } from "#cluster/rotation/secret.ts";
 import type { NodeApi } from "./api-server.ts";
 import type { ClusterServices, ControlPlaneContext } from "./context.ts";
@@ -34,6 +36,13 @@ export function clusterSecrets(
     {
       name: "replication secrets",
       replace: () => replaceVolumeSecrets(services.client, node.currentPki.pki.trust.position.generation),
+    },
+    {
+      name: "pending certificate requests",
+      async replace() {
+        if (node.currentPki.pki.trust.position.isImmediate)
+          await failPendingCertificates(services.client, systemClock.nowMs());
+      },
     },
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.useNewKeys() },

@@ -14,6 +14,7 @@ import {
 import { on, self, updateStatus } from "../controller.ts";
 import type { CertificateSubject, Controller, Plan, View } from "../controller.ts";
 import { certificateSigningRequests } from "../kubernetes.ts";
+import type { CertificateSigningRequest } from "../kubernetes.ts";
 import { onTrustChange } from "./cluster-trust.ts";
 import type { ClusterTrust } from "./cluster-trust.ts";
 
@@ -32,13 +33,20 @@ export function certificateSigningController(trust: ClusterTrust): Controller {
   };
 }
 
+/** Reports whether a built-in signer would process the request once it is approved. */
+export function awaitsCertificate(request: CertificateSigningRequest): boolean {
+  const rejection = certificateCondition(request, "Failed") ?? certificateCondition(request, "Denied");
+  return (
+    signers.has(request.spec.signerName) &&
+    (request.status.certificate ?? "") === "" &&
+    rejection === undefined
+  );
+}
+
 function* planSigning(view: View, key: string, nowMs: number, trust: ClusterTrust): Plan {
   const request = view.get(certificateSigningRequests, undefined, key);
-  if (request === undefined || !signers.has(request.spec.signerName)) return;
-  if ((request.status.certificate ?? "") !== "" || certificateCondition(request, "Failed") !== undefined)
-    return;
-  const isApproved = certificateCondition(request, "Approved") !== undefined;
-  if (!isApproved || certificateCondition(request, "Denied") !== undefined) return;
+  if (request === undefined || !awaitsCertificate(request)) return;
+  if (certificateCondition(request, "Approved") === undefined) return;
   const pem = pemOf(request);
   const usages = request.spec.usages ?? [];
   const subject = (yield { type: "readCertificateRequest", pem }) as CertificateSubject;
