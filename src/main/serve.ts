@@ -112,7 +112,7 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
     identity.settings.wireguard && !apiOnly
       ? await (await import("./components/mesh.ts")).startNodeMesh(node)
       : undefined;
-  if (mesh) process.on(renewalSignal, () => mesh.rotate());
+  if (mesh) process.on(renewalSignal, () => mesh.startRotation());
   if (identity.role === "worker") {
     const { startWorker } = await import("./roles/worker.ts");
     return startWorker({ ...node, lifecycle: lifecycle.group("worker") }, mesh);
@@ -120,6 +120,7 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
   if (identity.role === "witness") return (await import("./roles/witness.ts")).startWitness(node, mesh);
   const { openDatastore } = await import("./components/datastore.ts");
   const { currentPki, opening } = await openDatastore(dataDir, identity, logger, apiOnly);
+  if (mesh) currentPki.onChange(() => mesh.reloadCredentials());
   const [{ startControlPlane }, replica] = await Promise.all([import("./roles/control-plane.ts"), opening]);
   lifecycle.add("datastore", { close: () => replica.stop() });
   return startControlPlane({

@@ -25,10 +25,11 @@ export async function followPeers(options: RotationOptions): Promise<void> {
   const { name, replica, currentPki } = options;
   const ca = currentPki.pki.trust.bundles.cluster;
   const peers = (await replica.status()).members.filter((each) => !each.witness && each.name !== name);
-  const requests = peers.map(async ({ apiAddress }) => {
-    const delivery = v.parse(deliverySchema, await options.post(apiAddress, "keys/box", { node: name }, ca));
+  const endpoints = [...peers.map(({ apiAddress }) => apiAddress), ...(options.mesh?.relayEndpoints() ?? [])];
+  const requests = endpoints.map(async (endpoint) => {
+    const delivery = v.parse(deliverySchema, await options.post(endpoint, "keys/box", { node: name }, ca));
     if (isBefore(currentPki.pki.trust.position, delivery.position)) return delivery;
-    throw new Error(`${apiAddress} has no newer keys`);
+    throw new Error(`${endpoint} has no newer keys`);
   });
   // Without a quorum, it is normal that no node responds.
   const delivery = await Promise.any(requests).catch(() => undefined);

@@ -14,6 +14,8 @@ export interface RotationOptions {
   install(): Promise<unknown>;
   /** Posts to the management API of another node, without a client certificate. */
   post(endpoint: string, path: string, body: unknown, ca: string): Promise<unknown>;
+  /** With WireGuard, `post` needs these endpoints while the tunnel is down. */
+  mesh?: { relayEndpoints(): string[] } | undefined;
   clock: Clock;
   logger: Logger;
 }

@@ -6,6 +6,8 @@
 import { splitHostPort } from "#lib/base/host-port.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
+import { servedCrossCertificates } from "#cluster/pki/authorities.ts";
+import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { ensureNodePki, readCredentials } from "#cluster/pki/pki.ts";
 import { wildcardAddress, splitCidrs } from "#kube/kinds/ip-families.ts";
 import { startMesh } from "#network/wireguard/mesh.ts";
@@ -26,6 +28,11 @@ export async function startNodeMesh({ dataDir, identity, lifecycle, logger }: No
     clientCredentials: () => readCredentials(dataDir, role === "witness" ? "peer" : "agent"),
     serverCredentials: (serverRole) =>
       readCredentials(dataDir, serverRole === "witness" ? "peer" : "api-server"),
+    apiPort: identity.ports.api,
+    relayCredentials() {
+      const { cert, key } = readCredentials(dataDir, "api-server");
+      return { cert: cert + servedCrossCertificates(readAuthorities(dataDir)), key };
+    },
     clock,
     logger,
   });

@@ -76,7 +76,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   rotation.started(startedNode(node, api, services));
   const apiAddress = apiOnly ? undefined : startApiAddress(node, api, renew);
   const renewCertificates = () => {
-    node.mesh?.rotate();
+    node.mesh?.startRotation();
     return renew(systemClock.nowMs(), true);
   };
   if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });

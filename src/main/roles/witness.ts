@@ -68,6 +68,7 @@ export async function startWitness(
     endpoints: () => [
       ...replica.opened.node.status().members.flatMap(({ apiAddress }) => apiAddress || []),
       ...identity.endpoints,
+      ...(mesh?.relayEndpoints() ?? []),
     ],
     install: ({ tls }) => replica.setTls(tls),
     replaceNodeKeys: () => mesh?.rotate(),

@@ -51,7 +51,7 @@ export async function startWorker(node: NodeContext, mesh: Mesh | undefined): Pr
     machines: reachability,
   });
   lifecycle.add("certificate renewal", follower).start({
-    endpoints: orderedEndpoints,
+    endpoints: () => [...orderedEndpoints(), ...(mesh?.relayEndpoints() ?? [])],
     install: components.installKeys,
     replaceNodeKeys: () => mesh?.rotate(),
     onRenewalFailure: components.renewalFailed,

@@ -43,7 +43,7 @@ export class ExchangeClient {
 
   /** Call this when the directory has changed. */
   syncPolls(): void {
-    const hosts = this.#hosts();
+    const hosts = this.hosts();
     for (const [host, poll] of this.#polls) {
       if (hosts.includes(host)) continue;
       poll.abort();
@@ -57,7 +57,7 @@ export class ExchangeClient {
 
   /** Resolves when the report is stored in the directory. */
   async report(report: Report): Promise<void> {
-    await firstToSucceed(this.#hosts(), {
+    await firstToSucceed(this.hosts(), {
       headStartMs: 1000,
       attempt: (host, cancelled) =>
         this.#call(host, AbortSignal.any([cancelled, AbortSignal.timeout(requestTimeoutMs)]), report),
@@ -69,12 +69,15 @@ export class ExchangeClient {
     });
   }
 
+  /** Closes all connections. `syncPolls` opens new ones. */
   close(): void {
     for (const poll of this.#polls.values()) poll.abort();
+    this.#polls.clear();
     this.#agent.destroy();
   }
 
-  #hosts(): string[] {
+  /** Returns the addresses of the control-plane nodes outside the tunnel. */
+  hosts(): string[] {
     const { cache, nodeName, joinHost } = this.#options;
     const servers = cache.directory.nodes
       .filter(({ name, role }) => role === "control-plane" && name !== nodeName)
@@ -100,8 +103,9 @@ export class ExchangeClient {
 
   async #call(host: string, signal: AbortSignal, report?: Report, isImmediate = true): Promise<void> {
     const { cache, serverName, joinHost } = this.#options;
+    const credentials = this.#options.credentials();
     const request = openRequest({
-      ...this.#options.credentials(),
+      ...credentials,
       host,
       port: tunnel.port,
       servername: serverName,
@@ -114,6 +118,8 @@ export class ExchangeClient {
     request.on("error", (error) => response.destroy(error));
     const address = response.socket.remoteAddress;
     const body = await readBody(response, maxBodyBytes);
+    if (this.#options.credentials().ca !== credentials.ca)
+      throw new Error(`${host}: the CA bundle has changed`);
     const source = `the response of ${host}`;
     if (response.statusCode !== 200)
       throw new Error(`${host}: ${parseJson(errorSchema, body, source).message}`);

@@ -5,7 +5,7 @@
  */
 import { constants } from "node:crypto";
 import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
+import type { IncomingMessage, ServerResponse } from "node:http";
 import { createSecureContext } from "node:tls";
 import type { TLSSocket } from "node:tls";
 import { createServer } from "node:https";
@@ -13,6 +13,7 @@ import { createServer } from "node:https";
 import { FatalError, StatusError, toError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { readJsonRequest } from "#lib/http/request.ts";
+import { closeUntrusted } from "#lib/tls/credentials.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { nodeNameOf } from "#kube/contracts/node-identity.ts";
@@ -21,11 +22,14 @@ import { maxBodyBytes, longPollMs, serverNames } from "./exchange.ts";
 import type { ExchangeResponse, Credentials } from "./exchange.ts";
 import type { DirectoryCache } from "./directory-cache.ts";
 import type { Registrar } from "./registrar.ts";
-import { tunnel } from "./tunnel.ts";
 
 export interface ExchangeServerOptions {
   nodeName: string;
   host: string;
+  port: number;
+  apiPort: number;
+  /** The API server's chain and key, for the clients of `api-relay.ts`. */
+  relayCredentials(): Omit<Credentials, "ca">;
   /** Witnesses (datastore-only nodes) get separate credentials, because they trust only the datastore's peer CA. */
   credentials(clientKind: keyof typeof serverNames): Credentials;
   cache: DirectoryCache;
@@ -38,54 +42,100 @@ export interface ExchangeServerOptions {
 
 const connectionsMax = 4096;
 const handshakeTimeoutMs = 5000;
+const anonymousLifetimeMs = 15_000;
 
-export async function serveExchange(options: ExchangeServerOptions): Promise<{ close(): void }> {
+export interface ExchangeServer {
+  /** Reads the credentials again, and closes the connections of retired CAs. */
+  reload(): void;
+  close(): void;
+}
+
+export async function serveExchange(options: ExchangeServerOptions): Promise<ExchangeServer> {
+  const credentialsFor = (name: unknown): Credentials | undefined => {
+    if (name === serverNames.witness) return options.credentials("witness");
+    return name === serverNames.node ? options.credentials("node") : undefined;
+  };
+  const defaultContext = () => ({
+    ...options.relayCredentials(),
+    // Trust only the CA that the SNI name selects, and never resume a session that began under the other name.
+    ca: [],
+    secureOptions: constants.SSL_OP_NO_TICKET,
+    minVersion: "TLSv1.3" as const,
+  });
   const server = createServer(
     {
+      ...defaultContext(),
       requestCert: true,
-      rejectUnauthorized: true,
-      // Trust only the CA that the SNI name selects, and never resume a session that began under the other name.
-      ca: [],
-      secureOptions: constants.SSL_OP_NO_TICKET,
-      minVersion: "TLSv1.3",
+      rejectUnauthorized: false,
       handshakeTimeout: handshakeTimeoutMs,
       SNICallback(name, callback) {
         try {
-          callback(
-            null,
-            createSecureContext(options.credentials(name === serverNames.witness ? "witness" : "node")),
-          );
+          const credentials = credentialsFor(name);
+          callback(null, credentials && createSecureContext(credentials));
         } catch (error) {
           callback(toError(error));
         }
       },
     },
     (request, response) => {
-      const disconnected = new AbortController();
-      response.once("close", () => disconnected.abort());
-      respond(options, request, disconnected.signal).then(
-        (body) => response.end(JSON.stringify(body)),
-        (error: Error) => {
-          response.statusCode = error instanceof StatusError ? error.code : 500;
-          response.end(JSON.stringify({ message: error.message }));
-        },
-      );
+      serve(options, request, response).catch((error: Error) => {
+        response.statusCode = error instanceof StatusError ? error.code : 500;
+        response.end(JSON.stringify({ message: error.message }));
+      });
     },
   );
+  const authorized = new Set<TLSSocket>();
+  const closeIfRetired = (socket: TLSSocket): void => {
+    try {
+      closeUntrusted([socket], credentialsFor(socket.servername)?.ca ?? "");
+    } catch {
+      socket.destroy();
+    }
+  };
+  server.on("secureConnection", (socket) => {
+    if (socket.authorized) {
+      authorized.add(socket.once("close", () => authorized.delete(socket)));
+      // The handshake may have begun with an earlier bundle.
+      closeIfRetired(socket);
+    } else {
+      const deadline = options.clock.setTimer(anonymousLifetimeMs, () => socket.destroy());
+      socket.once("close", () => deadline.cancel());
+    }
+  });
   server.maxConnections = connectionsMax;
   connectionGuard.protect(server);
   server.timeout = 2 * longPollMs;
-  await once(server.listen(tunnel.port, options.host), "listening").catch((cause: unknown) => {
-    throw new FatalError("portTaken", `port ${tunnel.port} (WireGuard key exchange) is already in use`, {
+  await once(server.listen(options.port, options.host), "listening").catch((cause: unknown) => {
+    throw new FatalError("portTaken", `port ${options.port} (WireGuard key exchange) is already in use`, {
       cause,
     });
   });
   return {
+    reload() {
+      authorized.forEach(closeIfRetired);
+      server.setSecureContext(defaultContext());
+    },
     close() {
       server.close();
       server.closeAllConnections();
     },
   };
+}
+
+async function serve(
+  options: ExchangeServerOptions,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> {
+  if ((request.socket as TLSSocket).authorized) {
+    const disconnected = new AbortController();
+    response.once("close", () => disconnected.abort());
+    response.end(JSON.stringify(await respond(options, request, disconnected.signal)));
+  } else {
+    response.setHeader("connection", "close");
+    const { status, body } = await (await import("./api-relay.ts")).relayToApi(request, options.apiPort);
+    response.writeHead(status).end(body);
+  }
 }
 
 async function respond(

@@ -3,19 +3,20 @@
  * routes with the directory (the list of nodes and their public keys), and keeps the node's own entry up to date.
  */
 import type { Backend } from "#lib/backend/backend.ts";
+import { joinHostPort } from "#lib/base/host-port.ts";
 import { equalJson } from "#lib/base/json.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import { attemptAll, hostRunner } from "#network/kernel/tools.ts";
 import { RulesetApplier } from "#network/nftables/ruleset-applier.ts";
 import { loosenReversePathFilter } from "#network/kernel/sysctls.ts";
-import { withTimeout } from "#lib/async/wait.ts";
+import { waitUntil, withTimeout } from "#lib/async/wait.ts";
 import { readDevice, removeDevice, setDevice } from "./device.ts";
 import { entryOf, relayBetween } from "./directory.ts";
 import type { Entry, Report } from "./directory.ts";
 import { ExchangeClient } from "./exchange-client.ts";
 import { serveExchange } from "./exchange-server.ts";
-import type { ExchangeServerOptions } from "./exchange-server.ts";
+import type { ExchangeServer, ExchangeServerOptions } from "./exchange-server.ts";
 import { serverNames } from "./exchange.ts";
 import type { Credentials } from "./exchange.ts";
 import { NodeKeys } from "./keys.ts";
@@ -26,7 +27,7 @@ import { Registrar } from "./registrar.ts";
 import { compileGuard, reconcileRouting, removeRouting } from "./routing.ts";
 import { tunnel } from "./tunnel.ts";
 
-export interface MeshOptions {
+export interface MeshOptions extends Pick<ExchangeServerOptions, "apiPort" | "relayCredentials"> {
   dataDir: string;
   self: Pick<Entry, "name" | "role" | "addresses" | "endpoint">;
   joinHost: string | undefined;
@@ -47,6 +48,7 @@ const pollIntervalMs = 5000;
 /** The periodic resync restores routes and rules that another process has removed. */
 const routingResyncMs = 60_000;
 const firstReportTimeoutMs = 15_000;
+const rotationTimeoutMs = 30_000;
 
 /**
  * Resolves when the tunnel is configured from the cached directory. Rejects with a FatalError if the host has no
@@ -67,7 +69,11 @@ export class Mesh {
   readonly #client: ExchangeClient;
   readonly #deviceLoop: Reconciler;
   readonly #entryLoop: Reconciler;
-  #server: { close(): void } | undefined;
+  #server: ExchangeServer | undefined;
+  /** The credentials of the open connections. */
+  #credentials: Credentials;
+  #deviceKey: string | undefined;
+  #isClosed = false;
   #unsubscribe: (() => void) | undefined;
   #registrar: Registrar | undefined;
   #verifyNode: ExchangeServerOptions["verifyNode"] | undefined;
@@ -76,6 +82,7 @@ export class Mesh {
   constructor(options: MeshOptions) {
     const { dataDir, self, clock, logger } = options;
     this.#options = options;
+    this.#credentials = options.clientCredentials();
     this.#keys = new NodeKeys(dataDir);
     this.#cache = new DirectoryCache(dataDir, logger);
     this.#peers = new Peers(self.name);
@@ -94,6 +101,7 @@ export class Mesh {
       const before = [this.#keys.desired, this.#peers.unreachable];
       await this.#syncDevice();
       if (!equalJson(before, [this.#keys.desired, this.#peers.unreachable])) this.#entryLoop.trigger();
+      if (!equalJson(this.#credentials, options.clientCredentials())) this.reloadCredentials();
     });
   }
 
@@ -102,13 +110,14 @@ export class Mesh {
     await this.#syncDevice();
     if (self.role === "control-plane")
       this.#server = await serveExchange({
+        ...this.#options,
+        port: tunnel.port,
         nodeName: self.name,
         host: listenHost,
         credentials: (clientKind) => this.#options.serverCredentials(clientKind),
         cache: this.#cache,
         registrar: () => this.#registrar,
         verifyNode: async (name, socket) => this.#verifyNode?.(name, socket),
-        clock,
       });
     const listed = Promise.withResolvers<void>();
     const onDirectory = (): void => {
@@ -136,9 +145,35 @@ export class Mesh {
   }
 
   /** Generates a new key, which is used as soon as the directory lists it. */
-  rotate(): void {
+  startRotation(): void {
     this.#keys.rotate();
     this.#entryLoop.trigger();
+  }
+
+  /** Resolves when the device uses a new key. After a timeout the rotation continues, and the next call waits for it. */
+  async rotate(): Promise<void> {
+    this.startRotation();
+    const isDone = (): boolean => this.#deviceKey === this.#keys.desired;
+    await waitUntil(() => isDone() || this.#isClosed, {
+      timeoutMs: rotationTimeoutMs,
+      clock: this.#options.clock,
+    });
+    if (!isDone()) throw new Error("failed to replace the WireGuard key in time; see the node's log");
+  }
+
+  /** Moves the key exchange to the certificates on disk. The mesh also notices a change within `pollIntervalMs`. */
+  reloadCredentials(): void {
+    if (this.#isClosed) return;
+    this.#server?.reload();
+    this.#credentials = this.#options.clientCredentials();
+    this.#client.close();
+    this.#client.syncPolls();
+    this.#entryLoop.trigger();
+  }
+
+  /** Returns each host:port at which this node can fetch new keys without the tunnel. See `api-relay.ts`. */
+  relayEndpoints(): string[] {
+    return this.#client.hosts().map((host) => joinHostPort(host, tunnel.port));
   }
 
   /** Returns lines for `trivet status`. */
@@ -148,6 +183,7 @@ export class Mesh {
 
   /** Leaves the tunnel up. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#unsubscribe?.();
     this.#client.close();
     this.#server?.close();
@@ -183,6 +219,7 @@ export class Mesh {
       this.#routed = { addresses, atMs: monotonicMs };
     }
     await setDevice(changes);
+    this.#deviceKey = keys.inUse;
   }
 
   async #syncEntry(): Promise<void> {
@@ -198,7 +235,7 @@ export class Mesh {
     } else if (this.#registrar) {
       // If the other nodes fail too, the local error is reported.
       const tryOthers = (error: unknown) => this.#client.report(report).catch(() => Promise.reject(error));
-      await this.#registrar.put(entry).catch(tryOthers);
+      await this.#registrar.putOwn(entry).catch(tryOthers);
     } else await this.#client.report(report);
   }
 }

@@ -7,6 +7,7 @@ import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { validateReport } from "./directory.ts";
 import { NodeKeys } from "./keys.ts";
+import { revokeNode } from "#cluster/pki/node-credentials.ts";
 import { DirectoryCache } from "./directory-cache.ts";
 import { Registrar } from "./registrar.ts";
 
@@ -81,4 +82,11 @@ test("a key is rotated after a week and used only once it is published, even acr
   assert.notEqual(keys.desired, first);
   restarted.reconcile(keys.desired, Date.now());
   assert.equal(new NodeKeys(dir).inUse, keys.desired);
+});
+
+test("a removed control-plane node does not list itself again", async () => {
+  const backend = new MemoryBackend();
+  const registrar = new Registrar(backend, new DirectoryCache(dataDir(), quiet), [], systemClock);
+  await revokeNode(backend, "a", 1);
+  await assert.rejects(registrar.putOwn({ name: "a", role: "control-plane", ...report }), /was removed/);
 });

@@ -5,6 +5,7 @@
 import type { Backend } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { listRemovedNodes } from "#cluster/pki/removed-nodes.ts";
 import { updateStored, readStored } from "#cluster/state/stored-json.ts";
 import { directorySchema, emptyDirectory, entryOf, nextDirectory, withEntry } from "./directory.ts";
 import type { Directory, Entry, Report } from "./directory.ts";
@@ -32,10 +33,17 @@ export class Registrar {
 
   /** Creates the entry of a joining node. */
   async admit(name: string, role: Entry["role"], address: string): Promise<void> {
-    await this.put({ name, role, addresses: [address], misses: [] });
+    await this.#put({ name, role, addresses: [address], misses: [] });
   }
 
-  async put(entry: Entry): Promise<void> {
+  /** Writes this node's entry, unless the node was removed. A removed node can still write to an external datastore. */
+  async putOwn(entry: Entry): Promise<void> {
+    if ((await listRemovedNodes(this.#backend)).some(({ name }) => name === entry.name))
+      throw new StatusError("Forbidden", `node "${entry.name}" was removed from this cluster`);
+    await this.#put(entry);
+  }
+
+  async #put(entry: Entry): Promise<void> {
     await this.#change(({ nodes }) => withEntry(nodes, entry, this.#clusterCidrs));
   }
 
