@@ -65,5 +65,11 @@ export function compileStorageGuard(
       rules: [`${opensConnection} jump new-${hook}`],
     });
   }
+  // A removed node also loses its open NFS connections.
+  ruleset.chains
+    .get("prerouting")!
+    .rules.push(
+      `${ip} daddr ${nodeIP} tcp dport ${nfsPorts} ${ip} saddr != @nodes ct direction original drop`,
+    );
   return ruleset;
 }
