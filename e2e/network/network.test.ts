@@ -216,6 +216,37 @@ test("the proxy reports its health and mode on kube-proxy's ports", async () => 
   assert.equal(await get("http://127.0.0.1:10249/proxyMode"), "nftables");
 });
 
+test("VXLAN is accepted only from current nodes, and other networks can share its port", async () => {
+  const [n1, n3] = [lab.host("n1").address, lab.host("n3").address];
+  const shell = (host: string, script: string) => lab.mustRun(host, ["sh", "-ec", script]);
+  const vxlan = (id: number, remote: string, address: string) =>
+    `ip link add probe type vxlan id ${id} remote ${remote} dstport 8472; ip addr add ${address}/24 dev probe; ip link set probe up`;
+  const drops = async (host: string, chain: string) => {
+    const rules = await shell(host, `nft list chain inet trivet-overlay ${chain}`);
+    return Number(/packets (\d+)/.exec(rules)![1]);
+  };
+  await inPod("c1", [
+    "sh",
+    "-c",
+    `${vxlan(116, n1, "192.168.9.3")}; busybox ping -c 1 -W 1 192.168.9.1; ip link del probe`,
+  ]);
+  assert.ok((await drops("n3", "forward")) > 0, "a pod cannot send from its node's address");
+
+  const earlierDrops = await drops("n1", "input");
+  await publish({ without: ["n3"] });
+  // The removed node keeps pinging its peers through the overlay.
+  await eventually(async () => assert.ok((await drops("n1", "input")) > earlierDrops));
+  assert.equal(await requestFromPod("b1", ip("a1"), 8080), `a1 ${ip("b1")}`);
+  await shell("n1", vxlan(1, n3, "192.168.9.1"));
+  await shell("n3", `${vxlan(1, n1, "192.168.9.3")}; busybox ping -c 1 192.168.9.1`);
+  for (const host of ["n1", "n3"]) await shell(host, "ip link del probe");
+
+  await publish({ vxlanFilter: "off" });
+  await eventually(async () => assert.doesNotMatch(await shell("n1", "nft list tables"), /trivet-overlay/));
+  await publish();
+  await eventually(async () => assert.equal(await requestFromPod("c1", ip("a1"), 8080), `a1 ${ip("c1")}`));
+});
+
 test("checksum offload is disabled on the tunnel", async () => {
   const script = `const { hasChecksumOffload } = await import("${source}/../../src/network/kernel/offload.ts");
     console.log(["lo", "trivet-vxlan"].map(hasChecksumOffload).join())`;
@@ -522,7 +553,9 @@ async function eventually(check: () => Promise<void>): Promise<void> {
 interface PublishOptions {
   /** The ranges of additional ServiceCIDRs. */
   ranges?: string[];
+  /** The names of pods and nodes. */
   without?: string[];
+  vxlanFilter?: "on" | "off";
   policies?: object[];
   /** If set, adds the Service "moving" with these pods. */
   moving?: string[];
@@ -533,17 +566,26 @@ interface PublishOptions {
 /** Writes the same objects to the fake API of every node. */
 async function publish({
   without = [],
+  vxlanFilter = "on",
   policies = [],
   moving,
   ranges = [],
   balancedFor,
 }: PublishOptions = {}): Promise<void> {
   const objects = {
-    "/api/v1/nodes": lab.hosts.map(({ name, address, index }) => ({
-      metadata: { name },
-      spec: { podCIDR: `10.42.${index}.0/24` },
-      status: { addresses: [{ type: "InternalIP", address }] },
-    })),
+    "/api/v1/configmaps": [
+      {
+        metadata: { name: "trivet-settings", namespace: "kube-system" },
+        data: { "vxlan-filter": vxlanFilter },
+      },
+    ],
+    "/api/v1/nodes": lab.hosts
+      .filter(({ name }) => !without.includes(name))
+      .map(({ name, address, index }) => ({
+        metadata: { name },
+        spec: { podCIDR: `10.42.${index}.0/24` },
+        status: { addresses: [{ type: "InternalIP", address }] },
+      })),
     "/api/v1/pods": [...pods.values()].map((pod) => ({
       metadata: { name: pod.name, namespace: "default", labels: { name: pod.name } },
       spec: {

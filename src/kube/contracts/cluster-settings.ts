@@ -36,6 +36,12 @@ export const clusterSettings = {
     ...onInNewClusters,
     safe: true,
   }),
+  vxlanFilter: setting<boolean>({
+    key: "vxlan-filter",
+    description: "Accepts the pod network's VXLAN packets only from the addresses of current nodes",
+    ...onInNewClusters,
+    safe: true,
+  }),
   volumeTrash: setting<string>({
     key: "volume-trash",
     description: "How long nodes keep the data of deleted local volumes",

@@ -29,6 +29,7 @@ import { reconcileHostPorts, removeHostPorts } from "#network/cni/host-ports.ts"
 import type { OwnPorts } from "#network/proxy/host-usage.ts";
 import { LinkReconciler } from "#network/overlay/link-reconciler.ts";
 import { removeLinks } from "#network/overlay/links.ts";
+import { removeSourceFilter, SourceFilter } from "#network/overlay/source-filter.ts";
 import { releaseAddress } from "#network/overlay/retained-address.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { startPeerMonitor } from "#network/liveness/peer-monitor.ts";
@@ -159,6 +160,7 @@ class NetworkManager implements Network {
   readonly #proxy: ServiceProxy;
   readonly #policies: PolicyController;
   readonly #storagePorts: StoragePortGuard;
+  readonly #sourceFilter: SourceFilter;
   readonly #links: LinkReconciler;
   readonly #podCidrReporter: ProblemReporter;
   readonly #recorder: EventRecorder;
@@ -177,6 +179,7 @@ class NetworkManager implements Network {
     this.#proxy = (context.hasExternalProxy ? startMasquerade : startProxy)(context);
     this.#policies = new PolicyController(context);
     this.#storagePorts = new StoragePortGuard(context);
+    this.#sourceFilter = new SourceFilter(context);
     // After a boot, the addresses that host-local has recorded are free.
     const onFirstBridge = () => rm(context.cniDataDir, { recursive: true, force: true });
     this.#links = new LinkReconciler({ run, clock, services: node, underlayMtu, onFirstBridge });
@@ -207,6 +210,7 @@ class NetworkManager implements Network {
         this.#proxy.repair();
         this.#policies.repair();
         this.#storagePorts.repair();
+        this.#sourceFilter.repair();
       },
       onForeignChange: () => {
         this.#loops.firewall.trigger();
@@ -247,6 +251,7 @@ class NetworkManager implements Network {
       this.#proxy,
       this.#policies,
       this.#storagePorts,
+      this.#sourceFilter,
       ...Object.values(this.#loops),
       this.#podCidrReporter,
     ];
@@ -256,6 +261,7 @@ class NetworkManager implements Network {
 
   #onNodesChanged(): void {
     this.#context.ranges.refresh();
+    this.#sourceFilter.trigger();
     this.#loops.overlay.trigger();
     this.#loops.firewall.trigger();
   }
@@ -346,6 +352,7 @@ export async function removeNetwork(run: Runner = hostRunner): Promise<void> {
     ),
     () => removeStorageGuard(run),
     () => removeLinks(run),
+    () => removeSourceFilter(run),
     releaseAddress,
     () => restoreSysctls(run),
   ]);
