@@ -57,7 +57,7 @@ export function describeResult(
     `The cluster's keys were rotated (generation ${position.generation}).`,
     lostNode !== undefined && [
       `Node ${lostNode.name} is locked out.`,
-      `Treat the Secrets on its disk as disclosed. It had ${disclosed[lostNode.role ?? "control-plane"]}.`,
+      `Treat the Secrets on its disk as disclosed. It ${lostNode.role ? "had" : "may have had"} ${disclosed[lostNode.role ?? "control-plane"]}.`,
     ],
     (lostNode !== undefined || isImmediate) && [
       "A rotation does not undo changes that were made with the old credentials. Review the history:",
