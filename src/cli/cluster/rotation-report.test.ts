@@ -16,6 +16,7 @@ const empty: Inventory = {
   hasExternalEtcd: false,
   hasEtcdApi: false,
   hasRegistry: false,
+  hasOpenOverlay: false,
   hasAcmeAccount: false,
   backups: { hasBucket: false, hasPassphrase: false, problems: [] },
   pods: { withOldToken: [], withOldAuthority: [] },
@@ -36,7 +37,11 @@ test("the follow-up lists only what the cluster has, and what the lost node knew
     assert.match(describeFollowUp(goal, { ...empty, ...change }).join("\n"), pattern);
   }
   const lostNode = { name: "w", argument: "w", role: "worker" } as const;
-  assert.doesNotMatch(describeFollowUp({ ...goal, lostNode }, { ...empty, backups }).join(), /S3/);
+  assert.doesNotMatch(describeFollowUp({ ...goal, lostNode }, { ...empty, backups }).join(), /S3|vxlan/);
+  assert.match(
+    describeFollowUp({ ...goal, lostNode }, { ...empty, hasOpenOverlay: true }).join(),
+    /vxlan-filter/,
+  );
 });
 
 test("offline nodes are named before and after the rotation", () => {

@@ -89,6 +89,11 @@ export function describeFollowUp(goal: Goal, inventory: Inventory): string[] {
       "These users keep their access, and their kubeconfigs still trust the old CA. After a leak, revoke all, and add those you know again:",
       inventory.users,
     ),
+    goal.lostNode !== undefined &&
+      inventory.hasOpenOverlay && [
+        "",
+        'The machine can still send packets to pods: set "vxlan-filter" to "on" in the ConfigMap kube-system/trivet-settings.',
+      ],
     section("Backups need attention:", inventory.backups.problems),
     section(
       "Restart these pods. Their API requests fail, because an environment variable or a subPath mount holds an old token:",

@@ -1,6 +1,8 @@
 /** Collects what a key rotation affects in this cluster, but cannot replace. */
 import * as v from "valibot";
 import { pkiPath } from "#cluster/pki/files.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
 import { validate } from "#lib/base/validate.ts";
@@ -22,6 +24,8 @@ export interface Inventory {
   hasExternalEtcd: boolean;
   hasEtcdApi: boolean;
   hasRegistry: boolean;
+  /** Any machine can send VXLAN packets to pods. */
+  hasOpenOverlay: boolean;
   hasAcmeAccount: boolean;
   /** The files with encryption keys that the user provides on this node. */
   keyFiles: string[];
@@ -35,7 +39,8 @@ const metadataList = v.object({
 });
 
 export async function takeInventory(dataDir: string, finishedMs: number): Promise<Inventory> {
-  const hasExternalEtcd = requireNode(dataDir).settings.datastore !== undefined;
+  const { datastore, cni, wireguard } = requireNode(dataDir).settings;
+  const hasExternalEtcd = datastore !== undefined;
   const { etcdApi, addons } = await readStatus(dataDir);
   const { keyFile, providerConfig } = await readEncryptionStatus(dataDir);
   const { policy, status } = hasExternalEtcd ? {} : await readPolicy(dataDir);
@@ -55,6 +60,8 @@ export async function takeInventory(dataDir: string, finishedMs: number): Promis
       upstreamKubelets: nodes.items.map(nodeHealth).flatMap(({ name, version }) => (version ? [] : name)),
       users: (await listUsers(dataDir)).map(({ name }) => name),
       hasExternalEtcd,
+      hasOpenOverlay:
+        cni === undefined && !wireguard && !(await readSetting(client, clusterSettings.vxlanFilter)),
       hasEtcdApi: etcdApi !== undefined,
       hasRegistry: addons.enabled.includes("registry"),
       hasAcmeAccount: otherSecrets.includes("kube-system/trivet-ingress-acme"),
