@@ -36,7 +36,11 @@ describe("metrics of three replicas", () => {
     assert.equal(onFollower.get("etcd_server_proposals_pending"), 0);
     assert.equal(onFollower.get("etcd_debugging_mvcc_current_revision"), status.revision);
     assert.ok(onFollower.get("etcd_debugging_mvcc_keys_total")! >= 20);
-    assert.equal(onFollower.get("etcd_debugging_mvcc_watcher_total"), 1);
+    await until(
+      async () =>
+        parseMetrics(await cluster.handle(follower).metrics()).get("etcd_debugging_mvcc_watcher_total") === 2,
+      "this watch, and the replica's own watch for removed nodes",
+    );
     assert.equal(onLeader.get("etcd_mvcc_db_total_size_in_bytes"), status.databaseBytes);
     for (const node of [onLeader, onFollower]) {
       assert.ok(node.get("etcd_disk_wal_fsync_duration_seconds_count")! > 0);
