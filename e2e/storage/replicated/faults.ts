@@ -45,6 +45,8 @@ export const faults: readonly Fault[] = Object.entries({
   "kill-trivet-primary": brief(crash("primary")),
   "kill-trivet-secondary": brief(crash("secondary")),
   "kill-trivet-while-frozen": survived(inSequence(linkCut("secondary"), crash("primary"))),
+  "rotate-keys-then-cut-link": survived(inSequence(rotateKeys, linkCut("primary", "secondary"))),
+  "rotate-keys-without-secondary": survived(inSequence(powerCut("secondary"), rotateKeys)),
   "rebuild-power-source": duringRebuild(powerCut("primary")),
   "rebuild-power-target": duringRebuild(powerCut("third")),
   "rebuild-cut-link": duringRebuild(linkCut("primary", "third")),
@@ -145,6 +147,12 @@ function ioError(role: Role): Failure {
     // Trivet may have renamed the directory in order to delete the copy.
     return () => guest.must("find /var/lib/trivet/storage -maxdepth 3 -name image -exec chattr -i {} +");
   };
+}
+
+/** The copies use a new shared secret when they next connect. */
+async function rotateKeys({ third }: Scene): ReturnType<Failure> {
+  await third.must("trivet rotate-keys --immediate --yes", { timeoutMs: 300_000 });
+  return () => Promise.resolve();
 }
 
 /** systemd starts Trivet again. */
