@@ -21,6 +21,8 @@ const keptPrefixes = [
   "/trivet/encryption/keyring",
   "/trivet/node-taints/",
   "/trivet/retired-shared-tokens",
+  // This record is empty by then. Without it, a machine with a revoked token is told to keep trying.
+  "/trivet/shared-tokens",
 ];
 /** The new CA would sign a request that was already approved. */
 const deletedObjects = [
