@@ -19,7 +19,7 @@ export function filesWith(dataDir: string, value: string): string[] {
 }
 
 /** Treats a missing file as empty, because a running node may just have removed it. */
-function contentOf(path: string): Buffer {
+export function contentOf(path: string): Buffer {
   try {
     return readFileSync(path);
   } catch (error) {

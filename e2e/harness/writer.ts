@@ -3,11 +3,13 @@
  * server, and finally verifies that no acknowledged write was lost.
  */
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { dirname } from "node:path";
 import { hasReason } from "#lib/base/errors.ts";
 import { createClient } from "#kube/client/client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import type { HttpsTransport } from "#kube/client/https-transport.ts";
-import { readKubeconfig } from "#kube/client/kubeconfig.ts";
+import { parseKubeconfig, readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
@@ -15,36 +17,26 @@ const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps
 const pauseMs = 20;
 
 export class Writer {
-  readonly #clients: { client: Client; transport: HttpsTransport }[];
+  readonly #kubeconfig: string;
+  readonly #endpoints: string[];
+  /** Follows a key rotation. */
+  readonly #rereadsKubeconfig: boolean;
   readonly #name: string;
   readonly #acknowledged: { name: string; atMs: number }[] = [];
   readonly #errorResponses: string[] = [];
+  #clients: { client: Client; transport: HttpsTransport }[] = [];
+  #kubeconfigText = "";
   #stopped = false;
   #done: Promise<void> | undefined;
   #lastError = "";
 
   /** `endpoints`: host:port of the API servers; the kubeconfig gives the credentials. */
-  constructor(name: string, kubeconfig: string, endpoints: string[]) {
+  constructor(name: string, kubeconfig: string, endpoints: string[], { rereadsKubeconfig = false } = {}) {
     this.#name = name;
-    const { transport } = readKubeconfig(kubeconfig);
-    this.#clients = endpoints.map((endpoint) => {
-      const connection = httpsTransport({
-        ...transport,
-        endpoints: [endpoint],
-        connectTimeoutMs: 500,
-        pingIntervalMs: 500,
-      });
-      const recordingHandler: HttpsTransport["handler"] = async (request) => {
-        const response = await connection.handler(request);
-        if (![201, 409].includes(response.status))
-          this.#errorResponses.push(`${new Date().toISOString()} ${endpoint}: ${response.status}`);
-        return response;
-      };
-      return {
-        client: createClient({ transport: recordingHandler, userAgent: "e2e-writer" }),
-        transport: connection,
-      };
-    });
+    this.#kubeconfig = kubeconfig;
+    this.#endpoints = endpoints;
+    this.#rereadsKubeconfig = rereadsKubeconfig;
+    this.#connect(readFileSync(kubeconfig, "utf8"));
   }
 
   start(): this {
@@ -101,6 +93,31 @@ export class Writer {
     return this.#acknowledged.length;
   }
 
+  #connect(kubeconfigText: string): void {
+    if (kubeconfigText === this.#kubeconfigText) return;
+    this.#kubeconfigText = kubeconfigText;
+    for (const each of this.#clients) void each.transport.close();
+    const { transport } = parseKubeconfig(kubeconfigText, dirname(this.#kubeconfig));
+    this.#clients = this.#endpoints.map((endpoint) => {
+      const connection = httpsTransport({
+        ...transport,
+        endpoints: [endpoint],
+        connectTimeoutMs: 500,
+        pingIntervalMs: 500,
+      });
+      const recordingHandler: HttpsTransport["handler"] = async (request) => {
+        const response = await connection.handler(request);
+        if (![201, 409].includes(response.status))
+          this.#errorResponses.push(`${new Date().toISOString()} ${endpoint}: ${response.status}`);
+        return response;
+      };
+      return {
+        client: createClient({ transport: recordingHandler, userAgent: "e2e-writer" }),
+        transport: connection,
+      };
+    });
+  }
+
   async #loop(): Promise<void> {
     for (let number = 0; !this.#stopped; number++) {
       const name = `${this.#name}-${number}`;
@@ -118,9 +135,10 @@ export class Writer {
       data: { number: String(number) },
     };
     for (let attempt = number; !this.#stopped; attempt++) {
-      const target = this.#clients[attempt % this.#clients.length];
-      if (target === undefined) return;
       try {
+        if (this.#rereadsKubeconfig) this.#connect(readFileSync(this.#kubeconfig, "utf8"));
+        const target = this.#clients[attempt % this.#clients.length];
+        if (target === undefined) return;
         await Promise.race([
           target.client.create(configMaps, object),
           new Promise((_, reject) => setTimeout(() => reject(new Error("no answer within 1 s")), 1_000)),
