@@ -23,6 +23,8 @@ import {
   waitFor,
 } from "../../harness/harness.ts";
 import { TestLab } from "../../harness/lab.ts";
+import { Cluster } from "../keys/cluster.ts";
+import { assertKeysReplaced, readKeys } from "../keys/inventory.ts";
 import { describeContainers, startPodOnEachNode, startPodWithVolumes } from "./workloads.ts";
 import {
   changedPackage,
@@ -140,9 +142,11 @@ function upgradeTests(earlier: typeof lastRelease): void {
         trivet("n2", "upgrade", "--cluster"),
         /n1 .*"trivet upgrade" on it\n.*n3 .* on it\n.*n4 .* on it/,
       );
+    await assert.rejects(trivet("n2", "rotate-keys", "--yes"), /"n1" is too old/);
     await startPodOnEachNode(kubectl, "under-an-old-leader");
     await trivet("n1", "upgrade");
     await startPodOnEachNode(kubectl, "under-a-new-leader");
+    await assert.rejects(trivet("n1", "rotate-keys", "--yes"), /(?=.*"n3" is too old)(?=.*"n4" is too old)/s);
     await Promise.all([trivet("n3", "upgrade"), trivet("n4", "upgrade")]);
     assert.match(await trivet("n1", "upgrade", "--cluster"), /n1, n2, n3, n4 run .* already: nothing to do/);
     assert.equal(await kubectl.ok(["get", "service", "old", "-o", clusterIP]), oldAddress);
@@ -221,6 +225,35 @@ function upgradeTests(earlier: typeof lastRelease): void {
         kubeconfig: kubectl.kubeconfig,
         endpoint: `${lab.host("n2").address}:16443`,
       }),
+    );
+  });
+
+  test("all keys are rotated, and the pods that the earlier release started get new tokens", async () => {
+    const cluster = new Cluster(lab);
+    const keys = await readKeys(cluster);
+    await trivet("n1", "rotate-keys", "--yes", "--immediate");
+    await cluster.waitForGeneration(2);
+    await assertKeysReplaced(cluster, keys);
+    assert.deepEqual(await describeContainers(kubectl), containers);
+    assert.equal(
+      await kubectl.ok(["get", "secret", "new", "-o", "jsonpath={.data.by}"]),
+      btoa("this release"),
+    );
+    const token = await kubectl.ok([
+      "exec",
+      "keeper",
+      "--",
+      "cat",
+      "/var/run/secrets/kubernetes.io/serviceaccount/token",
+    ]);
+    const review = JSON.stringify({
+      apiVersion: "authentication.k8s.io/v1",
+      kind: "TokenReview",
+      spec: { token },
+    });
+    assert.equal(
+      await kubectl.ok(["create", "-f", "-", "-o", "jsonpath={.status.authenticated}"], review),
+      "true",
     );
   });
 
