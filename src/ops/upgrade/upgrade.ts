@@ -158,7 +158,8 @@ export class Upgrade {
       const passphrase = await withNodeApiClient(dataDir, this.#identity, ({ client }) =>
         scheduledPassphrase(client),
       );
-      return (await takeLocalBackup(dataDir, "before-upgrade", { passphrase })).path;
+      const { path } = await takeLocalBackup(dataDir, "before-upgrade", { passphrase });
+      return passphrase === undefined ? `${path} with the cluster's keys, unencrypted` : path;
     });
   }
 
