@@ -25,7 +25,9 @@ export async function readKeys(cluster: Cluster): Promise<Record<string, Buffer>
   const { secrets } = JSON.parse(await cluster.trivet("n1", "encryption", "status", "--format", "json")) as {
     secrets: string;
   };
-  keys["data key"] = secretIn(dataKeys[Object.keys(dataKeys).find((id) => secrets.includes(id))!]!);
+  // A cluster that an early release created does not encrypt Secrets.
+  if (Object.keys(dataKeys).length > 0)
+    keys["data key"] = secretIn(dataKeys[Object.keys(dataKeys).find((id) => secrets.includes(id))!]!);
   for (const [user, password] of await readRegistryPasswords(cluster))
     keys[`registry password of ${user}`] = Buffer.from(password);
   return keys;
