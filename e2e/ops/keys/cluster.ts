@@ -4,7 +4,7 @@ import { dirname } from "node:path";
 import { findRegistryBinary } from "#addons/registry/binary.ts";
 import { rotationStatusSchema } from "#cluster/rotation/messages.ts";
 import type { RotationStatus } from "#cluster/rotation/messages.ts";
-import { isBefore } from "#cluster/pki/phases.ts";
+import { isBefore, phases } from "#cluster/pki/phases.ts";
 import { openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
 import { parseJson } from "#lib/base/validate.ts";
@@ -86,6 +86,12 @@ export class Cluster {
 
   /** Waits until the rotation to this generation is done, and every node is online and has replaced all its keys. */
   async waitForGeneration(generation: number): Promise<void> {
+    // Each phase has its own timeout, because all of them together take minutes on a loaded machine.
+    for (const phase of phases)
+      await waitFor(`the phase ${phase}`, async () => {
+        const status = await this.rotation();
+        return !isBefore(status.position, { generation, phase }) || assert.fail(JSON.stringify(status));
+      });
     await waitFor(`all nodes to have the keys of generation ${generation}`, async () => {
       const status = await this.rotation();
       const finished = status.nodes.filter(

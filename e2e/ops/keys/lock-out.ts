@@ -39,7 +39,11 @@ export async function verifyLockOut(
   await assertAccepted(listeners, credentials);
   const streams = await openStreams(t, cluster, credentials);
   await watchEtcdApi(cluster, lost);
-  const connections = await connectionsWith(cluster, lost, others);
+  // Leave out the pods' connections. They have no certificate, so they carry no authority, and end when they are idle.
+  const hostSockets = await cluster.lab.mustRun(lost, ["ss", "-Hnt"]);
+  const connections = (await connectionsWith(cluster, lost, others)).filter((each) =>
+    hostSockets.includes(each.split(" ")[1]!),
+  );
   assert.notDeepEqual(connections, []);
   assert.notEqual(await countReadableBoxes(cluster, lost), 0);
   assert.ok(await reachesPod(cluster, lost));
