@@ -8,6 +8,7 @@ import { test } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
 import { readStoredFormat } from "#datastore/store/stored-format.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 import { hasKubectl, Kubectl, launcher, must, root, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { serveApi, serveApiWith } from "../harness/api-node.ts";
 import { checkOut, earlierCommits, skipUnlessCommit } from "./upgrade/releases.ts";
@@ -17,9 +18,16 @@ const files = ["e2e/ops/undo/shop.yaml", "e2e/clients/helm/chart/crds"].map(
 );
 const offer = { apiVersion: "shop.example/v1", kind: "Offer", metadata: { name: "a" }, spec: { percent: 5 } };
 
-async function objectsOf(kubectl: Kubectl): Promise<unknown[]> {
-  const listed = await kubectl.json<{ items: unknown[] }>(["get", ...files, "--show-managed-fields"]);
-  return [...listed.items, await kubectl.json(["get", "offer", "a", "--show-managed-fields"])];
+async function objectsOf(kubectl: Kubectl): Promise<KubeObject[]> {
+  const listed = await kubectl.json<{ items: KubeObject[] }>(["get", ...files, "--show-managed-fields"]);
+  return [...listed.items, await kubectl.json<KubeObject>(["get", "offer", "a", "--show-managed-fields"])];
+}
+
+/** New keys re-encrypt the Secrets, which gives them new resource versions. */
+function withoutSecretVersions(objects: KubeObject[]): unknown[] {
+  return objects.map((each) =>
+    each.kind === "Secret" ? { ...each, metadata: { ...each.metadata, resourceVersion: "" } } : each,
+  );
 }
 
 test("CONTRIBUTING.md lists the current format", () => {
@@ -53,7 +61,10 @@ for (const { commit, format } of earlierCommits) {
     for (const dataDir of [kept!, restored!, rekeyed!]) {
       const node = stack.adopt(await serveApi(dataDir), (each) => each.stop());
       const kubectl = new Kubectl(join(dataDir, "kubeconfig"));
-      assert.deepEqual(await objectsOf(kubectl), written);
+      const opened = await objectsOf(kubectl);
+      if (dataDir === rekeyed)
+        assert.deepEqual(withoutSecretVersions(opened), withoutSecretVersions(written));
+      else assert.deepEqual(opened, written);
       await kubectl.ok(["annotate", ...files, "opened=yes"]);
       await waitFor("the Service's IPAddress", async () =>
         (await kubectl.ok(["get", "ipaddress", address])).includes("services/shop/web"),
