@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { hasReason } from "#lib/base/errors.ts";
+import { readBody } from "#lib/http/request.ts";
 import { createClient } from "#kube/client/client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import type { HttpsTransport } from "#kube/client/https-transport.ts";
@@ -107,9 +108,15 @@ export class Writer {
       });
       const recordingHandler: HttpsTransport["handler"] = async (request) => {
         const response = await connection.handler(request);
-        if (![201, 409].includes(response.status))
-          this.#errorResponses.push(`${new Date().toISOString()} ${endpoint}: ${response.status}`);
-        return response;
+        if ([201, 409].includes(response.status)) return response;
+        const body = await readBody(
+          response.body instanceof Uint8Array ? [response.body] : response.body,
+          Infinity,
+        );
+        this.#errorResponses.push(
+          `${new Date().toISOString()} ${endpoint}: ${response.status} ${body.toString()}`,
+        );
+        return { ...response, body };
       };
       return {
         client: createClient({ transport: recordingHandler, userAgent: "e2e-writer" }),
