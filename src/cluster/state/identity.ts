@@ -41,6 +41,8 @@ export const clusterSettingsSchema = v.object({
   serviceProxy: v.exactOptional(v.literal("none")),
   /** Set if traffic between nodes is encrypted with WireGuard. */
   wireguard: v.exactOptional(v.literal(true)),
+  /** The default of the node setting `host-layout`. If absent, it is "private". */
+  hostLayout: v.exactOptional(v.picklist(["standard", "private"])),
 });
 export type ClusterSettings = v.InferOutput<typeof clusterSettingsSchema>;
 

@@ -12,6 +12,7 @@ export function newClusterSettings(values: Settings, address: string): ClusterSe
     ...defaultSettings,
     ...chooseRanges(values, address),
     voters: values.voters ?? settings.voters.default,
+    hostLayout: values["host-layout"] ?? "standard",
     ...(values.cni === "none" && { cni: "none" }),
     ...(values["service-proxy"] === "none" && { serviceProxy: "none" }),
     ...(values.wireguard === true && { wireguard: true }),

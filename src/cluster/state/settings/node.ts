@@ -1,5 +1,5 @@
 /** Declares the settings that `trivet up` stores in node-settings.json, and that `readNodeSettings` returns. */
-import { list, map, matching, orText, record } from "#kube/config-file/shapes.ts";
+import { list, map, matching, oneOf, orText, record } from "#kube/config-file/shapes.ts";
 import { apiServerSettings } from "./api-server.ts";
 import { labels, taints } from "./labels-and-taints.ts";
 import { section, setting } from "./setting.ts";
@@ -42,6 +42,12 @@ export const nodeSettings = {
       "<file>",
       value.path,
       "a KubeletConfiguration: reservations, eviction, shutdown, static pods",
+    ),
+    "host-layout": setting(
+      "<layout>",
+      oneOf("standard", "private"),
+      '"standard" provides the host paths of a kubeadm node, and "private" does not (default: as in the cluster; standard in a new one)',
+      { isKept: true },
     ),
   }),
   ...section("Networking", "node", "at restart", {

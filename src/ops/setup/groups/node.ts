@@ -9,6 +9,7 @@ import { validate } from "#lib/base/validate.ts";
 import { readConfigFile, readInput } from "#kube/config-file/input-file.ts";
 import { isExecutableFile } from "#lib/host/paths.ts";
 import { taintId, taintText } from "#kube/contracts/node-identity.ts";
+import { readHostLayout, writeHostLayout } from "#cluster/state/host-layout.ts";
 import { updateNodeSettings } from "#cluster/state/node-settings.ts";
 import type { TaintChange } from "#cluster/state/node-taints.ts";
 import { singleItem } from "#ops/config/changes.ts";
@@ -139,7 +140,13 @@ const localhostNodePorts = groupOf("localhost-node-ports", (isOn) => ({
   facts: singleItem(isOn ? "on" : undefined),
 }));
 
+const hostLayout = groupOf("host-layout", (layout, { dataDir, identity }) => ({
+  actual: identity && singleItem(readHostLayout(dataDir)),
+  write: () => layout && writeHostLayout(dataDir, layout),
+}));
+
 export const nodeGroups = [
+  hostLayout,
   secondAddress,
   localhostNodePorts,
   labels,
