@@ -5,7 +5,7 @@ import { findNode } from "#ops/service/process-control.ts";
 import { createClient } from "#kube/client/client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
-import { runtimeProcesses } from "#node/kubelet/containerd-processes.ts";
+import { runtimeProcesses } from "#node/kubelet/containerd/processes.ts";
 import { sampleNodes } from "#dashboard/server/node-samples.ts";
 import { deployment, podSpec } from "../../e2e/dashboard/shop.ts";
 import { Kubectl, launcher, must } from "../../e2e/harness/harness.ts";

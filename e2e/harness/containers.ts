@@ -3,9 +3,9 @@ import { spawnSync } from "node:child_process";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { startContainerd } from "#node/kubelet/containerd.ts";
-import type { Containerd } from "#node/kubelet/containerd.ts";
-import { chooseSnapshotter } from "#node/kubelet/containerd-snapshotter.ts";
+import { startContainerd } from "#node/kubelet/containerd/supervisor.ts";
+import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
+import { chooseSnapshotter } from "#node/kubelet/containerd/snapshotter.ts";
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 import {
   buildDemoImage,

@@ -13,7 +13,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { findShims } from "#node/kubelet/containerd-processes.ts";
+import { findShims } from "#node/kubelet/containerd/processes.ts";
 import type { Node, Pod, PodSpec } from "#node/kubelet/types.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { mountTable } from "#lib/host/host-mounts.ts";

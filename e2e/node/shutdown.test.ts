@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { statSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { isAlive, runtimeProcesses } from "#node/kubelet/containerd-processes.ts";
+import { isAlive, runtimeProcesses } from "#node/kubelet/containerd/processes.ts";
 import type { Pod } from "#node/kubelet/types.ts";
 import { openLab } from "#lab/lab.ts";
 import { launcher, skipUnlessSlow, waitFor } from "../harness/harness.ts";

@@ -18,7 +18,7 @@ import {
 import { connect } from "node:net";
 import { join } from "node:path";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { findDaemon, findShims, isAlive } from "#node/kubelet/containerd-processes.ts";
+import { findDaemon, findShims, isAlive } from "#node/kubelet/containerd/processes.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import {
   hasKubectl,

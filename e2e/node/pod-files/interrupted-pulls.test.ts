@@ -11,7 +11,7 @@ import type { Clock } from "#lib/base/ports.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
-import { startContainerd } from "#node/kubelet/containerd.ts";
+import { startContainerd } from "#node/kubelet/containerd/supervisor.ts";
 import { sha256, tar } from "#node/kubelet/images/docker-archive.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";
 import { hostArchitecture, pauseImageName } from "#node/kubelet/images/images.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
 import { nodePaths } from "#cluster/state/paths.ts";
-import type { Snapshotter } from "#node/kubelet/containerd-snapshotter.ts";
+import type { Snapshotter } from "#node/kubelet/containerd/snapshotter.ts";
 import { ctr, unpackTar } from "#node/kubelet/images/ctr.ts";
 import { dockerArchive, sha256, tar } from "#node/kubelet/images/docker-archive.ts";
 import type { LayerEntry } from "#node/kubelet/images/docker-archive.ts";

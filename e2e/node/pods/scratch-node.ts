@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { startAgent } from "#node/kubelet/agent.ts";
 import { Cgroups } from "#node/kubelet/cgroups.ts";
-import type { Containerd } from "#node/kubelet/containerd.ts";
+import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 import { nodes, serviceAccounts } from "#node/kubelet/types.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";

@@ -48,7 +48,7 @@ import type { MovableDns } from "#network/dns/movable.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
 import { startBalancerOnDemand } from "#network/load-balancer/on-demand.ts";
 import type { Agent } from "#node/kubelet/agent.ts";
-import type { Containerd } from "#node/kubelet/containerd.ts";
+import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
 import { addonParts } from "../addons.ts";
 import type { NodeContext } from "./context.ts";

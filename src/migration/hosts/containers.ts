@@ -1,6 +1,6 @@
 /** Kills the containers that outlive a distribution's services. */
 import { waitForProcessExit } from "#lib/host/processes.ts";
-import { findShims } from "#node/kubelet/containerd-processes.ts";
+import { findShims } from "#node/kubelet/containerd/processes.ts";
 import type { ContainerKiller } from "./distributions.ts";
 import { runOn } from "./host.ts";
 

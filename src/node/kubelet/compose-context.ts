@@ -14,7 +14,7 @@ import { VolumeLayout } from "#node/volumes/layout.ts";
 import { PluginVolumes } from "#node/volumes/on-demand.ts";
 import { Cgroups, podsCgroup } from "./cgroups.ts";
 import type { AgentContext } from "./context.ts";
-import { bundlesIn } from "./containerd-processes.ts";
+import { bundlesIn } from "./containerd/processes.ts";
 import { UnconfirmedStarts } from "./cri/unconfirmed-starts.ts";
 import { RuntimeCache } from "./cri/runtime-cache.ts";
 import { RuntimeClient } from "./cri/runtime-client.ts";

@@ -7,7 +7,7 @@ import {
   removeImage,
   resolveNames,
 } from "#node/kubelet/images/images.ts";
-import { snapshotterOf } from "#node/kubelet/containerd-snapshotter.ts";
+import { snapshotterOf } from "#node/kubelet/containerd/snapshotter.ts";
 import { removeName } from "#node/kubelet/images/ctr.ts";
 import { fullImageName } from "#node/kubelet/plan/image-policy.ts";
 import { nodePaths } from "#cluster/state/paths.ts";

@@ -7,7 +7,7 @@ import type { Dirent } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Cgroups, podsCgroup } from "#node/kubelet/cgroups.ts";
-import { runtimeProcesses } from "#node/kubelet/containerd-processes.ts";
+import { runtimeProcesses } from "#node/kubelet/containerd/processes.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 import { removeLogsExcept } from "#node/kubelet/log-directories.ts";

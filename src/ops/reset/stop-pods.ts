@@ -11,7 +11,7 @@ import {
   findShims,
   killShims,
   stopDaemon,
-} from "#node/kubelet/containerd-processes.ts";
+} from "#node/kubelet/containerd/processes.ts";
 import { formatGrpcError, RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { stopSandboxes } from "#node/kubelet/shutdown/without-agent.ts";

@@ -1,11 +1,11 @@
 /** Prepares the host for the node's containerd, starts it, and prepares its images. */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
-import type { Containerd } from "#node/kubelet/containerd.ts";
-import { startContainerd } from "#node/kubelet/containerd.ts";
+import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
+import { startContainerd } from "#node/kubelet/containerd/supervisor.ts";
 import { shareMounts } from "#node/volumes/mounts.ts";
-import { stopDaemon } from "#node/kubelet/containerd-processes.ts";
-import { chooseSnapshotter } from "#node/kubelet/containerd-snapshotter.ts";
+import { stopDaemon } from "#node/kubelet/containerd/processes.ts";
+import { chooseSnapshotter } from "#node/kubelet/containerd/snapshotter.ts";
 import { ensurePauseImage, pauseImageName } from "#node/kubelet/images/images.ts";
 import { discardLostContent } from "#node/kubelet/images/lost-content.ts";
 import { qualifyShortNames } from "#node/kubelet/images/short-names.ts";

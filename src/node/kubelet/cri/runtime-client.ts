@@ -13,7 +13,7 @@ import { parseJson } from "#lib/base/validate.ts";
 import { noCapabilities } from "../plan/runtime-capabilities.ts";
 import type { RuntimeCapabilities } from "../plan/runtime-capabilities.ts";
 import type { AgentMeter } from "../stats/meter.ts";
-import type { Snapshotter } from "../containerd-snapshotter.ts";
+import type { Snapshotter } from "../containerd/snapshotter.ts";
 import { withoutImageUsage } from "./copied-layers.ts";
 import type { SnapshotUsage } from "./copied-layers.ts";
 import { isExecExit } from "./task-events.ts";

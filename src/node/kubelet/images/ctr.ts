@@ -2,7 +2,7 @@
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
 import { ProcessError, execute } from "#lib/host/subprocess.ts";
 import type { RunOptions } from "#lib/host/subprocess.ts";
-import type { Snapshotter } from "../containerd-snapshotter.ts";
+import type { Snapshotter } from "../containerd/snapshotter.ts";
 
 export type Bytes = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 

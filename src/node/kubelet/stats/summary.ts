@@ -1,6 +1,6 @@
 /** Builds /stats/summary, the resource usage of the node and its pods, in upstream's format. */
 import { dirname } from "node:path";
-import { findDaemon } from "../containerd-processes.ts";
+import { findDaemon } from "../containerd/processes.ts";
 import type { AgentContext } from "../context.ts";
 import { readPidAvailability } from "../node/machine.ts";
 import { readKernelFile } from "#lib/host/kernel-file.ts";

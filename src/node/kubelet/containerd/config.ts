@@ -9,13 +9,13 @@ import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { readConfinement } from "#lib/host/confinement.ts";
 import { findCniPlugins, findExecutable, executableDirectories } from "#lib/host/paths.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
-import { parserWrapper } from "./containerd-apparmor.ts";
-import { chooseContainerd } from "./containerd-choice.ts";
-import type { ContainerdChoice } from "./containerd-choice.ts";
-import { findRuntimes, runtimeTables } from "./containerd-runtimes.ts";
-import type { RuntimeSettings } from "./containerd-runtimes.ts";
-import { snapshotterOf } from "./containerd-snapshotter.ts";
-import { areSandboxSysctlsDenied } from "./sandbox-sysctls.ts";
+import { parserWrapper } from "./apparmor.ts";
+import { chooseContainerd } from "./choice.ts";
+import type { ContainerdChoice } from "./choice.ts";
+import { findRuntimes, runtimeTables } from "./runtimes.ts";
+import type { RuntimeSettings } from "./runtimes.ts";
+import { snapshotterOf } from "./snapshotter.ts";
+import { areSandboxSysctlsDenied } from "../sandbox-sysctls.ts";
 
 export interface ContainerdSettings {
   /** Holds root/, state/, config.toml, containerd.log and containerd.pid. */

@@ -13,9 +13,9 @@ import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { commandLineOf, sendSignal } from "#lib/host/processes.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeWithMounts } from "#node/volumes/mounts.ts";
-import { bundlesIn, deleteContainer, findShims, networkNamespacesInUse } from "./containerd-processes.ts";
-import { formatGrpcError } from "./cri/runtime-client.ts";
-import type { RuntimeClient } from "./cri/runtime-client.ts";
+import { bundlesIn, deleteContainer, findShims, networkNamespacesInUse } from "./processes.ts";
+import { formatGrpcError } from "../cri/runtime-client.ts";
+import type { RuntimeClient } from "../cri/runtime-client.ts";
 
 export interface SweeperOptions {
   /** containerd's directory. */

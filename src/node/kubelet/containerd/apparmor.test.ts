@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { parserWrapper } from "./containerd-apparmor.ts";
+import { parserWrapper } from "./apparmor.ts";
 
 const head = "#include <tunables/global>\nprofile cri-containerd.apparmor.d flags=(attach_disconnected) {\n";
 const rules = "  network,\n  deny mount,\n}\n";

@@ -15,9 +15,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { until } from "#lib/testing/until.test-support.ts";
-import { isAlive, stopDaemon } from "./containerd-processes.ts";
-import { startContainerd } from "./containerd.ts";
-import { RuntimeClient } from "./cri/runtime-client.ts";
+import { isAlive, stopDaemon } from "./processes.ts";
+import { startContainerd } from "./supervisor.ts";
+import { RuntimeClient } from "../cri/runtime-client.ts";
 
 /**
  * Like a containerd that is still recovering its containers, the fake listens but fails the first calls. If a file
@@ -27,7 +27,7 @@ const fakeContainerd = (socket: string): string => `
 import { existsSync, rmSync } from "node:fs";
 import grpc from "${import.meta.resolve("@grpc/grpc-js")}";
 import loader from "${import.meta.resolve("@grpc/proto-loader")}";
-const types = loader.loadSync("${join(import.meta.dirname, "cri/cri.proto")}");
+const types = loader.loadSync("${join(import.meta.dirname, "../cri/cri.proto")}");
 function reach(moment) {
   const path = import.meta.dirname + "/" + moment;
   if (!existsSync(path)) return;

@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
-import { chooseContainerd, recordChoice } from "./containerd-choice.ts";
+import { chooseContainerd, recordChoice } from "./choice.ts";
 
 const { PATH } = process.env;
 let dir: string;
