@@ -12,6 +12,15 @@ import { residentMb } from "../../bench/datastore/process-time.ts";
 import { launcher, must, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 
+/** What a set of tests needs beyond a default cluster. */
+export interface ClusterSetup {
+  /** Flags of `trivet serve` for the first node. */
+  serveFlags?: string[];
+  addons?: string[];
+  /** Runs last, to change settings or create objects. */
+  prepare?: (lab: TestLab) => Promise<void>;
+}
+
 export const nodeCount = 3;
 const virtualIp = "10.66.0.100";
 /** `RestartSec` of Trivet's systemd unit. */
@@ -19,17 +28,23 @@ const restartDelayMs = 1_000;
 const imagePollMs = 5_000;
 const importTimeoutMs = 900_000;
 
-/** Resolves when every node has every image. */
-export async function startCluster(imageArchives: readonly string[]): Promise<TestLab> {
+/** Resolves when every node has every image, and the cluster has what each of the setups needs. */
+export async function startCluster(
+  imageArchives: readonly string[],
+  setups: readonly ClusterSetup[],
+): Promise<TestLab> {
   console.log("starting a lab of three nodes");
-  const lab = await TestLab.up(nodeCount);
+  const serveFlags = setups.flatMap((setup) => setup.serveFlags ?? []);
+  const lab = await TestLab.up(nodeCount, 0, 0, serveFlags);
   for (const archive of imageArchives) {
     console.log(`importing ${basename(archive)}`);
     // The import copies the image to every node. Unlike a node-local image, it also serves pods with `imagePullPolicy:
     // Always` without a registry.
     await trivet("images", "import", archive);
   }
+  for (const addon of new Set(setups.flatMap(({ addons = [] }) => addons))) await trivet("enable", addon);
   await waitForImages();
+  for (const { prepare } of setups) await prepare?.(lab);
   return lab;
 }
 
@@ -89,6 +104,7 @@ async function countMissingImages(): Promise<number> {
   return images.flatMap(({ missing }) => missing).length;
 }
 
-function trivet(...args: string[]): Promise<string> {
+/** Runs a command on the first node. */
+export function trivet(...args: string[]): Promise<string> {
   return must(launcher, ["lab", "exec", "n1", "--", launcher, ...args], { timeoutMs: importTimeoutMs });
 }

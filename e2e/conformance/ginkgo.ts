@@ -9,40 +9,76 @@ import { nodeCount } from "./cluster.ts";
 import type { Options } from "./options.ts";
 import { parseReport } from "./report.ts";
 import type { Report } from "./report.ts";
-import { testSets } from "./test-sets.ts";
+import type { TestSet } from "./test-sets.ts";
 
-/** Counts the selected tests in a dry run, so that a wrong selection fails before the cluster starts. */
-export async function countTests(options: Options): Promise<number> {
-  const path = join(homedir(), "dry-run.json");
-  const flags = [...selection(options), "dry-run", `json-report=${path}`];
-  const { stdout, stderr } = await run(
-    options.suite.binary,
-    flags.map((flag) => `--ginkgo.${flag}`),
-  );
-  if (!existsSync(path)) {
-    const [cause] = /^panic: .*/m.exec(stderr) ?? [(stderr || stdout).trim().slice(0, 500)];
-    throw new Error(`failed to list the tests of ${options.suite.binary}: ${cause}`);
+/** Linux limits one argument to 128 KiB. */
+const namesPerFlag = 100;
+
+/** Names the selected tests. These are dry runs, so that a wrong selection fails before the cluster starts. */
+export async function listTests(
+  { suite, focus, skip }: Options,
+  sets: readonly TestSet[],
+): Promise<string[]> {
+  const names = new Set<string>();
+  for (const [index, set] of sets.entries()) {
+    const path = join(homedir(), `dry-run-${index}.json`);
+    const flags = [
+      "dry-run",
+      "no-color",
+      `json-report=${path}`,
+      `label-filter=${set.labels}`,
+      `focus=${focus ?? "."}`,
+      ...[...(set.skip ?? []), skip].filter(Boolean).map((pattern) => `skip=${pattern}`),
+    ].map((flag) => `--ginkgo.${flag}`);
+    const { stdout, stderr } = await run(suite.binary, [...flags, ...(set.suiteFlags ?? [])]);
+    if (!existsSync(path)) {
+      const [cause] = /^panic: .*/m.exec(stderr) ?? [(stderr || stdout).trim().slice(0, 500)];
+      throw new Error(`failed to list the tests of ${suite.binary}: ${cause}`);
+    }
+    // Ginkgo would select the tests that match either focus, instead of both.
+    const setFocus = new RegExp(set.focus ?? "");
+    for (const { name } of parseReport(readFileSync(path, "utf8")).tests)
+      if (setFocus.test(name)) names.add(name);
   }
-  return parseReport(readFileSync(path, "utf8")).selected;
+  return [...names].toSorted();
 }
 
-/** Runs each selected test once. Ginkgo runs the serial tests after the parallel ones. */
-export async function runTests(options: Options, kubeconfig: string, directory: string): Promise<Report> {
-  const { suite, procs } = options;
-  const flags = [...selection(options), "timeout=24h", "silence-skips", "json-report=report.json", "v"];
+interface TestRun {
+  sets: readonly TestSet[];
+  names: readonly string[];
+  kubeconfig: string;
+  directory: string;
+}
+
+/** Runs each named test once. Ginkgo runs the serial tests after the parallel ones. */
+export async function runTests(
+  { suite, procs, deadlineMs }: Options,
+  { sets, names, kubeconfig, directory }: TestRun,
+): Promise<Report> {
+  if (deadlineMs !== undefined && deadlineMs <= Date.now())
+    throw new Error("the time limit expired before the first test. Raise --time-limit.");
+  const flags = [
+    ...focusFlags(names),
+    "no-color",
+    "timeout=24h",
+    "silence-skips",
+    "json-report=report.json",
+    "v",
+  ];
   // Without --num-nodes, only the first process counts the nodes, and the others skip multi-node tests.
   const suiteFlags = [
     `--kubeconfig=${kubeconfig}`,
     `--num-nodes=${nodeCount}`,
     "--provider=skeleton",
     "--disable-log-dump",
+    ...sets.flatMap((set) => set.suiteFlags ?? []),
   ];
   const args =
     suite.ginkgo === undefined
       ? flags.map((flag) => `--ginkgo.${flag}`)
       : [
           ...flags.map((flag) => `--${flag}`),
-          `--procs=${procs}`,
+          `--procs=${Math.min(procs, names.length)}`,
           `--output-dir=${directory}`,
           suite.binary,
           "--",
@@ -53,20 +89,28 @@ export async function runTests(options: Options, kubeconfig: string, directory: 
     cwd: directory,
     env: { ...process.env, PATH: `${suite.directory}:${process.env["PATH"]}` },
     stdio: ["ignore", log, log],
+    detached: true,
   });
   closeSync(log);
+  const timer =
+    deadlineMs === undefined ? undefined : setTimeout(interrupt, deadlineMs - Date.now(), child.pid!);
   await once(child, "exit");
+  clearTimeout(timer);
   const reportPath = join(directory, "report.json");
   if (!existsSync(reportPath)) throw new Error(`the suite exited without a report. See ${logPath}.`);
   return parseReport(readFileSync(reportPath, "utf8"));
 }
 
-function selection({ set, focus, skip }: Options): string[] {
-  return [
-    "no-color",
-    `label-filter=${testSets[set].labels}`,
-    ...testSets[set].skip.map((pattern) => `skip=${pattern}`),
-    ...(focus === undefined ? [] : [`focus=${focus}`]),
-    ...(skip === undefined ? [] : [`skip=${skip}`]),
-  ];
+/** After a second signal, Ginkgo skips the tests' cleanup and only writes its report. Two equal signals could merge. */
+function interrupt(processGroup: number): void {
+  console.log("the time limit has expired");
+  for (const signal of ["SIGINT", "SIGTERM"]) process.kill(-processGroup, signal);
+}
+
+/** Ginkgo matches a focus against the suite's description followed by the test's name. */
+function* focusFlags(names: readonly string[]): Iterable<string> {
+  for (let start = 0; start < names.length; start += namesPerFlag) {
+    const literals = names.slice(start, start + namesPerFlag).map((name) => `\\Q${name}\\E`);
+    yield `focus=^Kubernetes e2e suite (?:${literals.join("|")})$`;
+  }
 }

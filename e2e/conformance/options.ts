@@ -1,10 +1,10 @@
 /** Parses and validates the command line of `npm run conformance`. */
 import { accessSync, constants, globSync, realpathSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
-import { Command, InvalidArgumentError, Option } from "commander";
+import { Command, InvalidArgumentError } from "commander";
 import { parseDuration } from "#kube/kinds/time.ts";
 import { testSets } from "./test-sets.ts";
-import type { TestSet } from "./test-sets.ts";
+import type { SetName } from "./test-sets.ts";
 
 export interface Suite {
   directory: string;
@@ -16,44 +16,57 @@ export interface Suite {
 
 export interface Options {
   suite: Suite;
-  set: TestSet;
+  sets: SetName[];
   focus?: string;
   skip?: string;
   procs: number;
   killIntervalMs?: number;
   idleMs?: number;
+  /** When the tests are interrupted, in milliseconds since the epoch. */
+  deadlineMs?: number;
+  /** The results directory of an earlier run. */
+  resume?: string;
   output: string;
 }
 
 /** The suite runs in a sandbox, the "test host", which mounts its own directories over these. */
 const hiddenDirectories = /^\/(run|var\/lib|var\/log)(\/|$)/;
+const setNames = Object.keys(testSets).join(", ");
 const maxProcs = 64;
 const maxDurationMs = 24 * 3_600_000;
 
 /** Prints the error and exits with code 2 if an argument is invalid. */
 export function parseOptions(args: readonly string[]): Options {
-  const { killLeader, idle, ...options } = new Command("npm run conformance --")
+  const { set, killLeader, idle, timeLimit, ...options } = new Command("npm run conformance --")
     .description(
       "Run Kubernetes' end-to-end suite against a lab of three nodes. See docs/reference/conformance.md.",
     )
     .requiredOption("--suite <dir>", "directory with e2e.test, ginkgo, kubectl and image archives", findSuite)
-    .addOption(
-      new Option("--set <name>", "which tests to run").choices(Object.keys(testSets)).default("conformance"),
-    )
-    .option("--focus <regexp>", "run only the tests of the set whose names match")
+    .option("--set <names>", `comma-separated sets of tests: ${setNames}`, parseSets, ["conformance"])
+    .option("--focus <regexp>", "run only the tests of the sets whose names match")
     .option("--skip <regexp>", "skip the tests whose names match")
     .option("--procs <count>", "number of parallel test processes", parseProcs, 7)
     .option("--kill-leader <interval>", "kill the leader's process at this interval, such as 30s", durationMs)
     .option("--idle <duration>", "after the tests, wait this long and report memory again", durationMs)
+    .option("--time-limit <duration>", "interrupt the tests this long after the start", durationMs)
+    .option("--resume <dir>", "continue the run that wrote this results directory", visiblePath)
     .option("--output <dir>", "where each run creates its results directory", visiblePath, "/var/tmp")
     .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
     .parse(args, { from: "user" })
-    .opts<Options & { killLeader?: number; idle?: number }>();
+    .opts<Options & { set: SetName[]; killLeader?: number; idle?: number; timeLimit?: number }>();
   return {
     ...options,
+    sets: set,
+    ...(timeLimit !== undefined && { deadlineMs: Date.now() + timeLimit }),
     ...(killLeader !== undefined && { killIntervalMs: killLeader }),
     ...(idle !== undefined && { idleMs: idle }),
   };
+}
+
+function parseSets(text: string): SetName[] {
+  const names = [...new Set(text.split(","))];
+  if (names.every((name): name is SetName => Object.hasOwn(testSets, name))) return names;
+  throw new InvalidArgumentError(`The sets are ${setNames}.`);
 }
 
 function findSuite(path: string): Suite {

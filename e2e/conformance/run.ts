@@ -7,10 +7,12 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { defaultLabDir } from "#lab/lab.ts";
 import { describeMemory, enableVirtualIp, killLeaders, startCluster } from "./cluster.ts";
-import { countTests, runTests } from "./ginkgo.ts";
+import { listTests, runTests } from "./ginkgo.ts";
 import { readKnownFailures } from "./known-failures.ts";
 import type { Options } from "./options.ts";
-import { listResults, summarize } from "./report.ts";
+import { Results } from "./results.ts";
+import { testSets } from "./test-sets.ts";
+import type { TestSet } from "./test-sets.ts";
 
 try {
   process.exitCode = (await runSuite(JSON.parse(process.argv[2]!) as Options)) ? 0 : 1;
@@ -20,26 +22,33 @@ try {
 }
 
 async function runSuite(options: Options): Promise<boolean> {
-  const knownFailures = readKnownFailures();
-  const count = await countTests(options);
-  if (count === 0)
-    throw new Error(`no test of the set "${options.set}" matches. Check --set, --focus and --skip.`);
+  const results = new Results(readKnownFailures());
+  if (options.resume !== undefined) results.load(options.resume);
+  const sets = options.sets.map((name): TestSet => testSets[name]);
+  const selected = await listTests(options, sets);
+  if (selected.length === 0) throw new Error("no test matches. Check --set, --focus and --skip.");
+  const names = selected.filter((name) => !results.isSettled(name));
+  if (names.length === 0) {
+    console.log(results.summarize(selected, []).text);
+    return true;
+  }
   const directory = mkdtempSync(join(options.output, "trivet-conformance-"));
-  const lab = await startCluster(options.suite.imageArchives);
+  const lab = await startCluster(options.suite.imageArchives, sets);
   try {
     const kubeconfig = options.killIntervalMs === undefined ? lab.kubeconfig : await enableVirtualIp();
-    console.log(`running ${count} tests; follow them with: tail -f ${directory}/e2e.log`);
+    console.log(`running ${names.length} tests; follow them with: tail -f ${directory}/e2e.log`);
     const finished = new AbortController();
     const [report, kills] = await Promise.all([
-      runTests(options, kubeconfig, directory).finally(() => finished.abort()),
+      runTests(options, { sets, names, kubeconfig, directory }).finally(() => finished.abort()),
       options.killIntervalMs === undefined
         ? undefined
         : killLeaders(lab, options.killIntervalMs, finished.signal),
     ]);
-    const { text, passed } = summarize(report, knownFailures);
-    const results = `${listResults(report)}\n\n${text}\n`;
-    writeFileSync(join(directory, "results.txt"), results);
-    console.log(results);
+    results.record(report.tests);
+    results.save(directory);
+    const { text, passed } = results.summarize(selected, report.suiteErrors);
+    writeFileSync(join(directory, "results.txt"), `${text}\n`);
+    console.log(`${text}\n`);
     if (kills !== undefined) console.log(`leader kills: ${kills}`);
     console.log(`resident memory after the tests: ${await describeMemory()}`);
     if (options.idleMs !== undefined) {

@@ -7,7 +7,8 @@ import { after, test } from "node:test";
 import { run } from "../harness/harness.ts";
 import { readKnownFailures } from "./known-failures.ts";
 import { parseOptions } from "./options.ts";
-import { listResults, parseReport, summarize } from "./report.ts";
+import { parseReport } from "./report.ts";
+import { Results } from "./results.ts";
 
 function spec(name: string, state: string, fields = {}) {
   return {
@@ -22,51 +23,60 @@ function spec(name: string, state: string, fields = {}) {
   };
 }
 
-function report(selected: number, ...specs: object[]) {
-  return parseReport(JSON.stringify([{ PreRunStats: { SpecsThatWillRun: selected }, SpecReports: specs }]));
+const known = [{ reason: "needs a GPU", cause: /no pod/, tests: ["Job trains"] }];
+const fullName = (name: string) => `[sig-apps] Job ${name}`;
+const report = (...specs: object[]) => parseReport(JSON.stringify([{ SpecReports: specs }]));
+
+function summarize(selected: string[], ...specs: object[]) {
+  const { tests, suiteErrors } = report(...specs);
+  const results = new Results(known);
+  results.record(tests);
+  return results.summarize(selected.map(fullName), suiteErrors);
 }
 
-const known = [{ reason: "needs a GPU", tests: ["Job trains"] }];
+test("the summary lists each selected test, and then the failures", () => {
+  assert.deepEqual(summarize(["a", "b"], spec("b", "timedout"), spec("a", "passed")), {
+    text: `passed  [sig-apps] Job a (2 s)
+failed  [sig-apps] Job b (2 s)
 
-test("results are listed by name, without the tests that were filtered out", () => {
-  const results = report(
-    2,
-    spec("b", "timedout"),
-    spec("a", "passed"),
-    spec("c", "skipped", { NumAttempts: 0 }),
-  );
-  assert.equal(listResults(results), "passed  [sig-apps] Job a (2 s)\nfailed  [sig-apps] Job b (2 s)");
-  assert.deepEqual(summarize(results, known), {
-    text: "FAILED [sig-apps] Job b\n    no pod\n1 of 2 passed, 1 failed, 0 skipped",
+FAILED [sig-apps] Job b
+    no pod
+1 of 2 passed, 1 failed, 0 skipped`,
     passed: false,
   });
 });
 
 test("a known failure does not fail the run, and is reported when it starts to pass", () => {
-  const failing = summarize(report(1, spec("trains", "failed")), known);
+  const failing = summarize(["trains"], spec("trains", "failed"));
   assert.equal(failing.passed, true);
   assert.match(failing.text, /needs a GPU\n0 of 1 passed, 1 failed/);
-  assert.match(summarize(report(1, spec("trains", "passed")), known).text, /^passed, but listed/);
+  assert.match(summarize(["trains"], spec("trains", "passed")).text, /^passed, but listed/m);
+});
+
+test("a listed test fails the run unless its message has the known cause", () => {
+  const passes = (Message: string) =>
+    summarize(["trains"], spec("trains", "failed", { Failure: { Message } })).passed;
+  assert.equal(passes("connection refused"), false);
+  assert.equal(passes(`${"long ".repeat(500)}no pod`), true);
 });
 
 test("a conformance test may neither be a known failure nor skip itself", () => {
-  for (const state of ["failed", "skipped"])
-    assert.equal(summarize(report(1, spec("trains [Conformance]", state)), known).passed, false);
-  assert.equal(summarize(report(1, spec("a", "skipped")), known).passed, true);
+  const name = "trains [Conformance]";
+  for (const state of ["failed", "skipped"]) assert.equal(summarize([name], spec(name, state)).passed, false);
+  assert.equal(summarize(["a"], spec("a", "skipped")).passed, true);
 });
 
-test("a run fails if it was aborted, or if the suite's teardown failed", () => {
-  assert.equal(summarize(report(2, spec("a", "passed")), known).passed, false);
+test("a run fails if a test did not finish, or if the suite's teardown failed", () => {
+  assert.equal(summarize(["a"], spec("a", "skipped", { NumAttempts: 0 })).passed, false);
+  assert.equal(summarize(["trains"], spec("trains", "interrupted")).passed, false);
   const teardown = spec("", "failed", { LeafNodeType: "SynchronizedAfterSuite" });
-  assert.equal(summarize(report(1, spec("a", "passed"), teardown), known).passed, false);
+  assert.equal(summarize(["a"], spec("a", "passed"), teardown).passed, false);
 });
 
-test("each known failure has a reason and names its tests", () => {
-  for (const { reason, tests } of readKnownFailures()) {
-    assert.match(reason, /\w/);
-    assert.notEqual(tests.length, 0, reason);
-    for (const name of tests) assert.match(name, /\w/);
-  }
+test("each known failure has a cause that an arbitrary failure does not match", () => {
+  const entries = readKnownFailures();
+  assert.notEqual(entries.length, 0);
+  for (const { cause } of entries) assert.doesNotMatch("an error occurred", cause);
 });
 
 const suite = mkdtempSync(join(tmpdir(), "trivet-suite-"));
@@ -74,6 +84,23 @@ after(() => rmSync(suite, { recursive: true }));
 mkdirSync(join(suite, "images"));
 for (const name of ["e2e.test", "a.tar", "images/b.tar.gz", "notes.txt"])
   writeFileSync(join(suite, name), "", { mode: 0o755 });
+
+test("a resumed run repeats only the unsettled tests, and counts the earlier results", () => {
+  const first = new Results(known);
+  assert.throws(() => first.load(suite), /results\.json does not exist/);
+  first.record(
+    report(spec("a", "passed"), spec("b", "failed"), spec("c", "interrupted"), spec("trains", "failed"))
+      .tests,
+  );
+  first.save(suite);
+  const second = new Results(known);
+  second.load(suite);
+  const selected = ["a", "b", "c", "d", "trains"];
+  const pending = selected.filter((name) => !second.isSettled(fullName(name)));
+  assert.deepEqual(pending, ["b", "c", "d"]);
+  second.record(report(...pending.map((name) => spec(name, "passed"))).tests);
+  assert.match(second.summarize(selected.map(fullName), []).text, /GPU\n4 of 5 passed, 1 failed/);
+});
 
 test("image archives are found in the suite's directory and one level below", () => {
   const options = parseOptions(["--suite", suite, "--kill-leader", "30", "--idle", "10m"]);
@@ -92,6 +119,7 @@ test("an invalid argument gets one error line and exit code 2", async () => {
     [["--suite", "/var/lib"], /cannot see/],
     [["--suite", suite, "--kill-leader", "soon"], /Expected a duration/],
     [["--suite", suite, "--procs", "0"], /from 1 to 64/],
+    [["--suite", suite, "--set", "dra,gpu"], /The sets are conformance, /],
   ];
   for (const [args, expected] of cases) {
     const { code, stderr } = await run(process.execPath, [`${import.meta.dirname}/main.ts`, ...args]);

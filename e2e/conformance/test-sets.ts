@@ -1,17 +1,24 @@
 /** Defines the sets of upstream's end-to-end tests that `npm run conformance -- --set` selects. */
+import type { ClusterSetup } from "./cluster.ts";
 
-interface Selection {
+export interface TestSet extends ClusterSetup {
   /** A Ginkgo label filter. */
   labels: string;
+  /** A regular expression that the names must match, for tests that no label identifies. */
+  focus?: string;
   /** Regular expressions for the names of tests that no label excludes. */
-  skip: string[];
+  skip?: string[];
+  /** Flags of `e2e.test`. Paths must be absolute. */
+  suiteFlags?: string[];
 }
 
+const defaultGates = "!Alpha && !Feature: containsAny OffByDefault";
+
 export const testSets = {
-  conformance: { labels: "Conformance", skip: [] },
-  parallel: { labels: "Conformance && !Serial", skip: [] },
+  conformance: { labels: "Conformance" },
+  parallel: { labels: "Conformance && !Serial" },
   extended: {
-    // A `Feature` label marks a test that needs special setup, such as a cloud or a feature gate that is off by default.
+    // A `Feature` label marks a test that needs special setup, such as a cloud, an add-on or a feature gate.
     labels:
       "!Conformance && Feature: isEmpty && !Alpha && !Serial && !Slow && !Disruptive && !Flaky && !sig-windows",
     skip: [
@@ -21,7 +28,10 @@ export const testSets = {
       "should enable checking invariant metrics",
     ],
   },
-  all: { labels: "", skip: [] },
-} satisfies Record<string, Selection>;
+  hpa: { labels: `Feature: containsAny HPA && ${defaultGates}`, addons: ["metrics"] },
+  dra: { labels: `DRA && !Conformance && ${defaultGates}` },
+  scheduling: { labels: `sig-scheduling && Serial && !Conformance && ${defaultGates}` },
+  all: { labels: "" },
+} satisfies Record<string, TestSet>;
 
-export type TestSet = keyof typeof testSets;
+export type SetName = keyof typeof testSets;

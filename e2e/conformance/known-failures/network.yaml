@@ -1,0 +1,8 @@
+# Differences between Trivet and the cluster that the test expects
+
+- reason: >-
+    A node that connects to its own NodePort is masqueraded, as with kube-proxy. Over an overlay, a pod on
+    another node then sees the tunnel's address. The test expects the node's address, as on a routed network.
+  cause: expected client IP to be preserved
+  tests:
+    - Services should implement NodePort and HealthCheckNodePort correctly when ExternalTrafficPolicy changes
