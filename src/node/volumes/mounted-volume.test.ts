@@ -103,6 +103,28 @@ test("expands a ReadWriteMany volume once on this node, even if another node has
   assert.deepEqual(await reconcile(), []);
 });
 
+test("stops reporting a volume as in use if its driver turns out to need no attachment", async (t) => {
+  const { volume, world, addPod, reconcile } = await setUp(t);
+  world.needsAttachment = true;
+  addPod("a");
+  assert.deepEqual(await reconcile(), []);
+  assert.ok(volume.record.isInUse);
+  world.needsAttachment = false;
+  assert.deepEqual(await reconcile(), ["stage", "publish a"]);
+  assert.ok(!volume.record.isInUse);
+});
+
+test("keeps reporting a volume as in use if it was mounted while attached", async (t) => {
+  const { volume, world, addPod, reconcile } = await setUp(t);
+  world.needsAttachment = world.isAttached = true;
+  addPod("a");
+  await reconcile();
+  world.needsAttachment = false;
+  addPod("b");
+  assert.deepEqual(await reconcile(), ["publish b"]);
+  assert.ok(volume.record.isInUse);
+});
+
 async function setUp(t: TestContext) {
   const directory = await mkdtemp(join(tmpdir(), "volume-"));
   t.after(() => rm(directory, { recursive: true }));
@@ -114,6 +136,8 @@ async function setUp(t: TestContext) {
   const world = {
     nowMs: 0,
     isRepublished: false,
+    needsAttachment: false,
+    isAttached: false,
     claim,
     failures: new Map<string, Error>(),
     onCall: (_call: string): unknown => undefined,
@@ -147,7 +171,7 @@ async function setUp(t: TestContext) {
     client: { get: async () => claim },
     clock: { monotonicMs: () => world.nowMs },
     recorder: { event() {} },
-    inUse: { node: { metadata: {} }, async report() {} },
+    inUse: { node: { metadata: {} }, async report() {}, isAttached: async () => world.isAttached },
     signal: t.signal,
     meter: () => () => undefined,
     onReady() {},
@@ -174,7 +198,12 @@ async function setUp(t: TestContext) {
     layout,
     addPod: (uid: string, mountOptions: string[] = []) => {
       const pod = { metadata: { uid }, spec: { containers: [] } };
-      const description = { uniqueName: record.uniqueName, handle: null, path: join(directory, uid) };
+      const description = {
+        uniqueName: record.uniqueName,
+        handle: null,
+        path: join(directory, uid),
+        needsAttachment: async () => world.needsAttachment,
+      };
       volume.desiredMounts.set(uid, {
         pod,
         volumeName: "v",

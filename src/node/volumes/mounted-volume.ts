@@ -146,7 +146,12 @@ export class MountedVolume {
     if (!inUse.node && (needsAttachment || desired.spec.persistent)) return false;
     const violation = inUse.node && checkMountAllowed(desired, inUse.node, Object.keys(this.record.users));
     if (violation) await this.#runStep(desired, "publish", () => Promise.reject(violation));
-    if (!needsAttachment) return true;
+    if (!needsAttachment) {
+      // The CSIDriver may have changed during the wait. An attachment that nothing has used can then be deleted.
+      const { isInUse, mayBeStaged, users } = this.record;
+      if (isInUse && !mayBeStaged && Object.keys(users).length === 0) await this.#reportUnused();
+      return true;
+    }
     if (!this.record.isInUse) await this.#setFlag("isInUse", true);
     await inUse.report();
     if (await inUse.isAttached(this.record.uniqueName)) return true;
@@ -250,7 +255,10 @@ export class MountedVolume {
 
   async #tearDown(): Promise<void> {
     await this.#unstage();
-    if (this.#hasUsers) return;
+    if (!this.#hasUsers) await this.#reportUnused();
+  }
+
+  async #reportUnused(): Promise<void> {
     await this.#setFlag("isInUse", false);
     if (this.#context.inUse.node) await this.#context.inUse.report();
   }
