@@ -236,6 +236,35 @@ test("a deposed scheduler reports no failure for a pod that waits for its volume
   );
 });
 
+test("a pod is not bound to a node that cannot reach the volume that was provisioned for it", async (t) => {
+  const { api, manager, lead } = start();
+  t.after(() => manager.close());
+  putPodThatWaitsForVolume(api);
+  const claim = () => api.get("/api/v1/persistentvolumeclaims", "default/data")!;
+  lead({ leading: true, term: 1 });
+  const selection = await until(() => claim().metadata.annotations, "the node to be selected");
+  const annotations = { ...selection, "pv.kubernetes.io/bind-completed": "yes" };
+  putObject(api, "/api/v1/persistentvolumes", "PersistentVolume", "far", {
+    spec: {
+      claimRef: { namespace: "default", name: "data", uid: "data" },
+      nodeAffinity: {
+        required: { nodeSelectorTerms: [{ matchExpressions: [{ key: "far", operator: "Exists" }] }] },
+      },
+    },
+    status: { phase: "Bound" },
+  });
+  putObject(api, "/api/v1/persistentvolumeclaims", "PersistentVolumeClaim", "default/data", {
+    metadata: { ...claim().metadata, annotations },
+    spec: { volumeName: "far" },
+    status: { phase: "Bound" },
+  });
+  await until(() => api.requests.some((each) => each.startsWith("POST /apis/events.k8s.io/")), "the outcome");
+  assert.deepEqual(
+    api.requests.filter((each) => each.includes("/binding")),
+    [],
+  );
+});
+
 const wholeNode = [{ name: "c", resources: { requests: { cpu: "1" } } }];
 
 function putPodThatWaitsForVolume(api: FakeApi): void {

@@ -29,6 +29,7 @@ import { hasShrunk, createNodeInfo } from "#control-plane/scheduler/node-info.ts
 import { schedule } from "#control-plane/scheduler/schedule.ts";
 import type { Decision } from "#control-plane/scheduler/schedule.ts";
 import { priorityOf } from "#control-plane/scheduler/types.ts";
+import { isReachable } from "#control-plane/scheduler/volume-demand.ts";
 import type { VolumeBindings } from "#control-plane/scheduler/volume-demand.ts";
 import { DeviceBinder } from "./device-binder.ts";
 import { schedulerMeter } from "./meters.ts";
@@ -393,7 +394,7 @@ export class SchedulerLoop {
     await this.#waitUntilBound(pod, waitFor, volumes.provision, nodeName);
   }
 
-  /** Waits until all PVCs are bound. Rejects if provisioning fails. */
+  /** Waits until all PVCs are bound. Rejects if provisioning fails, or yields a volume that the node cannot reach. */
   async #waitUntilBound(
     pod: Pod,
     claims: readonly PersistentVolumeClaim[],
@@ -401,11 +402,23 @@ export class SchedulerLoop {
     nodeName: string,
   ): Promise<void> {
     const { view } = this.#options;
-    const annotationsOf = ({ metadata }: PersistentVolumeClaim): Record<string, string> =>
-      view.get(persistentVolumeClaims, metadata.namespace, metadata.name ?? "")?.metadata.annotations ?? {};
+    const current = ({ metadata }: PersistentVolumeClaim): PersistentVolumeClaim | undefined =>
+      view.get(persistentVolumeClaims, metadata.namespace, metadata.name ?? "");
+    const annotationsOf = (claim: PersistentVolumeClaim): Record<string, string> =>
+      current(claim)?.metadata.annotations ?? {};
+    const isBoundForNode = (claim: PersistentVolumeClaim): boolean => {
+      const volume = view.get(persistentVolumes, undefined, current(claim)?.spec.volumeName ?? "");
+      if (volume === undefined || annotationsOf(claim)["pv.kubernetes.io/bind-completed"] === undefined)
+        return false;
+      const node = view.get(nodes, undefined, nodeName);
+      if (node !== undefined && isReachable(volume, { node })) return true;
+      throw new StatusError(
+        "Conflict",
+        `pv "${volume.metadata.name}" node affinity doesn't match node "${nodeName}"`,
+      );
+    };
     await this.#waitUntil(pod, () => {
-      if (claims.every((each) => annotationsOf(each)["pv.kubernetes.io/bind-completed"] !== undefined))
-        return true;
+      if (claims.every(isBoundForNode)) return true;
       // A provisioner that cannot create the volume for this node removes the selected-node annotation.
       const failed = provisioned.find((each) => annotationsOf(each)[selectedNodeAnnotation] !== nodeName);
       if (failed === undefined) return false;

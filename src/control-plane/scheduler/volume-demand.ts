@@ -2,7 +2,12 @@
  * Finds volumes for WaitForFirstConsumer PVCs. Whatever does not depend on the node is decided once per pod, so a node
  * only takes the first candidate that it can reach.
  */
-import { isAllowedByClass, requestedBytes } from "#kube/kinds/storage/provisioning.ts";
+import {
+  dataSourceOf,
+  isAllowedByClass,
+  localProvisioner,
+  requestedBytes,
+} from "#kube/kinds/storage/provisioning.ts";
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
@@ -29,8 +34,19 @@ interface Demand {
 }
 
 export function awaitsNode(claim: PersistentVolumeClaim, snapshot: Snapshot): boolean {
-  const mode = snapshot.storageClass(storageClassOf(claim))?.volumeBindingMode;
-  return !claim.spec.volumeName && mode === "WaitForFirstConsumer";
+  const { volumeBindingMode, provisioner } = snapshot.storageClass(storageClassOf(claim)) ?? {};
+  if (claim.spec.volumeName || volumeBindingMode !== "WaitForFirstConsumer") return false;
+  return provisioner !== localProvisioner || !hasPlacedSource(claim, snapshot);
+}
+
+/**
+ * A copy of a local volume or snapshot is created immediately, on its source's node. If the scheduler selected a node
+ * before that, the pod's other volumes could be created where the copy is not.
+ */
+function hasPlacedSource(claim: PersistentVolumeClaim, snapshot: Snapshot): boolean {
+  const source = dataSourceOf(claim);
+  if (source?.kind !== "claim") return source?.kind === "snapshot";
+  return Boolean(snapshot.claim(claim.metadata.namespace ?? "", source.name)?.spec.volumeName);
 }
 
 /** Returns the demands of the PVCs that await a node. The smallest chooses first. */
@@ -111,7 +127,7 @@ function sizeOf(volume: PersistentVolume): number {
   return quantityValue(volume.spec.capacity?.["storage"] ?? "0");
 }
 
-export function isReachable(volume: PersistentVolume, { node }: NodeInfo): boolean {
+export function isReachable(volume: PersistentVolume, { node }: Pick<NodeInfo, "node">): boolean {
   const required = volume.spec.nodeAffinity?.required;
   return required === undefined || selectsNode(required, node);
 }

@@ -3,8 +3,27 @@ import type { PersistentVolumeClaim } from "#kube/kinds/types/core-v1.d.ts";
 import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
 import { quantityValue } from "../quantity.ts";
 
+export const localProvisioner = "local.trivet.dev";
+
 export function requestedBytes({ spec }: Pick<PersistentVolumeClaim, "spec">): number {
   return quantityValue(spec?.resources?.requests?.["storage"] ?? "0");
+}
+
+export interface DataSource {
+  /** "other" is any kind that a volume populator handles. */
+  kind: "claim" | "snapshot" | "other";
+  name: string;
+}
+
+export function dataSourceOf({ spec }: Pick<PersistentVolumeClaim, "spec">): DataSource | undefined {
+  const reference = spec?.dataSourceRef ?? spec?.dataSource;
+  if (reference === undefined) return undefined;
+  const { apiGroup, kind, name } = reference;
+  if (!apiGroup && kind === "PersistentVolumeClaim") return { kind: "claim", name };
+  return {
+    kind: apiGroup === "snapshot.storage.k8s.io" && kind === "VolumeSnapshot" ? "snapshot" : "other",
+    name,
+  };
 }
 
 export function isAllowedByClass(

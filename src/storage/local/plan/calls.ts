@@ -6,8 +6,9 @@
 import * as v from "valibot";
 import { StatusError } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
+import { localProvisioner } from "#kube/kinds/storage/provisioning.ts";
 
-export const driverName = "local.trivet.dev";
+export const driverName = localProvisioner;
 /** The name of the kubelet's volume plugin. */
 export const localPluginName = "trivet.dev/local";
 /** The kubelet serves the calls at POST /storage/CALL. */

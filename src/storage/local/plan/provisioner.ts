@@ -2,7 +2,7 @@
  * Provisions a volume for each PVC of a local StorageClass, on the node that the scheduler selected. While a node may
  * hold data that no PersistentVolume refers to yet, a finalizer on the PVC prevents that data from leaking.
  */
-import { isAllowedByClass, requestedBytes } from "#kube/kinds/storage/provisioning.ts";
+import { dataSourceOf, isAllowedByClass, requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { isAddonEnabled, isAddonsConfigChange } from "#control-plane/controllers/addons.ts";
 import {
   create,
@@ -44,7 +44,7 @@ import {
   selectedNodeAnnotation,
 } from "./objects.ts";
 import { parsePlacement } from "./placement.ts";
-import { dataSourceOf, resolveDataSource } from "./sources.ts";
+import { resolveDataSource } from "./sources.ts";
 import type { LeaderHooks } from "../replication-hooks.ts";
 
 const finalizer = `${driverName}/provisioning`;

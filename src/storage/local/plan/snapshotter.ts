@@ -25,6 +25,7 @@ import type { Resource } from "#control-plane/controllers/kubernetes.ts";
 import { timestamp } from "#control-plane/controllers/pod.ts";
 import { newestDefault } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { dataSourceOf } from "#kube/kinds/storage/provisioning.ts";
 import { driverName, formatHandle } from "./calls.ts";
 import { backoff } from "./nodes.ts";
 import { handleOf, isDeleted, localClassOf, updateMetadata, unboundClaims } from "./objects.ts";
@@ -41,7 +42,6 @@ import {
 } from "./snapshot-api.ts";
 import type { SnapshotClass, SnapshotContent, VolumeSnapshot } from "./snapshot-api.ts";
 import { planContent, reportSnapshotError } from "./snapshot-contents.ts";
-import { dataSourceOf } from "./sources.ts";
 
 export const snapshotController: Controller = {
   name: "local-storage-snapshots",

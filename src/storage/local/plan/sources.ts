@@ -5,25 +5,11 @@
 import { find } from "#control-plane/controllers/controller.ts";
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
 import { persistentVolumeClaims, persistentVolumes } from "#control-plane/controllers/kubernetes.ts";
-import type { PersistentVolumeClaim } from "#control-plane/controllers/kubernetes.ts";
+import type { DataSource } from "#kube/kinds/storage/provisioning.ts";
 import { driverName, parseHandle } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { handleOf, isDeleted } from "./objects.ts";
-import { belongsTo, contentNameOf, snapshotContents, snapshotGroup, snapshots } from "./snapshot-api.ts";
-
-export interface DataSource {
-  /** "other" is any kind that a volume populator handles. */
-  kind: "claim" | "snapshot" | "other";
-  name: string;
-}
-
-export function dataSourceOf({ spec }: PersistentVolumeClaim): DataSource | undefined {
-  const reference = spec.dataSourceRef ?? spec.dataSource;
-  if (reference === undefined) return undefined;
-  const { apiGroup, kind, name } = reference;
-  if (!apiGroup && kind === persistentVolumeClaims.kind) return { kind: "claim", name };
-  return { kind: apiGroup === snapshotGroup && kind === snapshots.kind ? "snapshot" : "other", name };
-}
+import { belongsTo, contentNameOf, snapshotContents, snapshots } from "./snapshot-api.ts";
 
 /** Returns the source's CSI handle, or a message that explains why the source is not available yet. */
 export function* resolveDataSource(
