@@ -35,7 +35,7 @@ import { leaderHooks } from "#storage/replication/plan/hooks.ts";
 export class StorageTestCluster {
   readonly client: ApiClient;
   readonly stores = new Map<string, VolumeStore>();
-  /** Nodes that execute a "create" call, but whose response is lost. */
+  /** Nodes that execute a "create" or "grow" call, but whose response is lost. */
   readonly droppingResponses = new Set<string>();
   readonly loggedErrors: unknown[] = [];
   readonly #directory = mkdtempSync(join(tmpdir(), "trivet-storage-"));
@@ -61,7 +61,7 @@ export class StorageTestCluster {
         return this.client.post(resource, namespace, name, subresource, body, options);
       const call = subresource.split("/").at(-1)!;
       const response = await this.handleCall(name, call, body);
-      if (this.droppingResponses.has(name) && call === "create")
+      if (this.droppingResponses.has(name) && ["create", "grow"].includes(call))
         throw new StatusError("Timeout", "no response");
       return response as never;
     };

@@ -63,6 +63,10 @@ async function snapshot(name: string, source: object): Promise<void> {
   });
 }
 
+function resize(claim: string, storage: string): Promise<void> {
+  return cluster.patch(claims, claim, { spec: { resources: { requests: { storage } } } });
+}
+
 function from(kind: string, name: string): object {
   return { dataSource: { kind, name, ...(kind === "VolumeSnapshot" && { apiGroup: snapshots.group }) } };
 }
@@ -105,25 +109,27 @@ test("the StorageClass yields to another default, and becomes the default again 
 });
 
 test("an expansion that does not fit is reported, and a smaller request then succeeds", async () => {
-  const resize = (storage: string) =>
-    cluster.patch(claims, "first", { spec: { resources: { requests: { storage } } } });
-  await resize("900Ti");
+  await resize("first", "900Ti");
   assert.match(
     await cluster.waitForEvent("first", "VolumeResizeFailed"),
     /node "b": directory .* has only .* available/,
   );
-  await cluster.waitFor(
+  const failed = await cluster.waitFor(
     claims,
     "first",
     ({ status }) => status.conditions?.[0]?.type === "ControllerResizeError",
   );
-  await resize("20Mi");
+  assert.deepEqual(failed.status.allocatedResources, { storage: "900Ti" });
+  assert.deepEqual(failed.status.allocatedResourceStatuses, { storage: "ControllerResizeInfeasible" });
+  await resize("first", "20Mi");
   const { status } = await cluster.waitFor(
     claims,
     "first",
     (claim) => claim.status.capacity?.["storage"] === "20Mi",
   );
   assert.equal(status.conditions, undefined);
+  assert.deepEqual(status.allocatedResources, { storage: "20Mi" });
+  assert.equal(status.allocatedResourceStatuses, undefined);
   assert.equal((await volumeOf("first")).spec.capacity?.["storage"], "20Mi");
 });
 
@@ -213,6 +219,55 @@ test("a clone is bound although its source was deleted during the copy", async (
   assert.equal(readFileSync(await fileIn("new-name"), "utf8"), "kept");
   await cluster.delete(claims, "new-name");
   await until(async () => (await cluster.owners("a")).length === 0, "the removal of both volumes");
+});
+
+test("a request that is lowered while the volume grows frees no quota", async () => {
+  await cluster.createClaim("greedy", "1Mi");
+  await cluster.createPod("greedy", onNode("a"));
+  await cluster.waitUntilBound("greedy");
+  cluster.droppingResponses.add("a");
+  await resize("greedy", "50Mi");
+  assert.match(await cluster.waitForEvent("greedy", "VolumeResizeFailed"), /no response/);
+  await resize("greedy", "2Mi");
+  const pending = await cluster.waitFor(claims, "greedy");
+  cluster.droppingResponses.clear();
+  const grown = await cluster.waitFor(
+    claims,
+    "greedy",
+    ({ status }) => status.capacity?.["storage"] === "50Mi",
+  );
+  for (const resource of [pods, claims]) await cluster.delete(resource, "greedy");
+  assert.deepEqual(pending.status.allocatedResourceStatuses, { storage: "ControllerResizeInProgress" });
+  for (const { status } of [pending, grown]) assert.deepEqual(status.allocatedResources, { storage: "50Mi" });
+});
+
+test("a pod's new volume is created on the node of the snapshot that the pod also restores", async () => {
+  await cluster.createClaim("new", "1Mi");
+  await cluster.createClaim("old", "30Mi", from("VolumeSnapshot", "late"));
+  const preference = { matchFields: [{ key: "metadata.name", operator: "In", values: ["a"] }] };
+  await cluster.createPod("both", {
+    volumes: ["new", "old"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } })),
+    affinity: {
+      nodeAffinity: { preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }] },
+    },
+  });
+  await cluster.waitFor(pods, "both", ({ status }) => status.nominatedNodeName ?? status.conditions);
+  await snapshot("late", { persistentVolumeClaimName: "first" });
+  assert.match((await volumeOf("new")).spec.csi!.volumeHandle, /^b\//);
+  await cluster.waitFor(pods, "both", ({ spec }) => spec.nodeName === "b");
+  await cluster.delete(pods, "both");
+  await cluster.delete(snapshots, "late");
+  for (const name of ["new", "old"]) await cluster.delete(claims, name);
+});
+
+test("a pod can be the first user of both a PVC and its clone", async () => {
+  await cluster.createClaim("one", "1Mi");
+  await cluster.createClaim("two", "2Mi", from("PersistentVolumeClaim", "one"));
+  const volumes = ["one", "two"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+  await cluster.createPod("twins", { volumes });
+  await cluster.waitFor(pods, "twins", ({ spec }) => spec.nodeName);
+  await cluster.delete(pods, "twins");
+  for (const name of ["one", "two"]) await cluster.delete(claims, name);
 });
 
 test("a PVC with Immediate binding leaves a node whose space another PVC has taken", async () => {

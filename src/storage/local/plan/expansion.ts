@@ -1,9 +1,8 @@
 /**
- * Expands a local volume when its PVC requests more storage, with the conditions and events of upstream's
+ * Expands a local volume when its PVC requests more storage, with the status and events of upstream's
  * external-resizer. This is a step of the controller in `volume-lifecycle.ts`. A `Plan` is a generator that yields API
  * requests for the controller runtime to execute.
  */
-import { requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { findCondition, setCondition } from "#control-plane/controllers/conditions.ts";
 import { keyOf, record, requeueAfter, update, updateStatus } from "#control-plane/controllers/controller.ts";
 import type { Plan, View } from "#control-plane/controllers/controller.ts";
@@ -14,11 +13,26 @@ import { quantityValue } from "#kube/kinds/quantity.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Handle } from "./calls.ts";
 import { callNode, retryWithBackoff } from "./nodes.ts";
-import { formatVolumeSize } from "./placement.ts";
+import { formatVolumeSize, volumeSize } from "./placement.ts";
 import type { LeaderHooks } from "../replication-hooks.ts";
 
+/** An absent state or condition is removed from the PVC's status. An absent size is kept. */
+interface Progress {
+  state?: "ControllerResizeInProgress" | "ControllerResizeInfeasible" | "NodeResizePending";
+  condition?: { type: string; message?: string };
+  allocated?: string;
+  capacity?: string;
+}
+
 const conditionTypes = ["Resizing", "FileSystemResizePending", "ControllerResizeError"];
-const pendingMessage = "Waiting for user to (re-)start a pod to finish file system resize of volume on node.";
+const inProgress: Progress = { state: "ControllerResizeInProgress", condition: { type: "Resizing" } };
+const awaitingRestart: Progress = {
+  state: "NodeResizePending",
+  condition: {
+    type: "FileSystemResizePending",
+    message: "Waiting for user to (re-)start a pod to finish file system resize of volume on node.",
+  },
+};
 /** A pod's volume may stay mounted for a moment after the pod is deleted from the API. */
 const pendingCheckMs = 60_000;
 
@@ -26,32 +40,40 @@ export function* expand(
   view: View,
   replication: LeaderHooks,
   volume: PersistentVolume,
-  claim: PersistentVolumeClaim,
+  found: PersistentVolumeClaim,
   { node, id }: Handle,
   nowMs: number,
 ): Plan {
-  const sizeBytes = requestedBytes(claim);
-  // Clear any condition that remains from a request that has been reverted.
-  if (sizeBytes <= quantityValue(claim.status.capacity?.["storage"] ?? "0"))
-    return yield* updateResizeStatus(claim, nowMs);
-  const isNew = conditionTypes.every((type) => findCondition(claim.status.conditions, type) === undefined);
+  const { capacity: reached, allocatedResources } = found.status;
+  const target = targetSizeOf(found);
+  const sizeBytes = quantityValue(target);
+  // Clear what remains from a request that has been reverted.
+  if (sizeBytes <= quantityValue(reached?.["storage"] ?? "0"))
+    return void (yield* updateResizeStatus(found, nowMs, allocatedResources ? { allocated: target } : {}));
+  const isNew = sizeBytes !== quantityValue(allocatedResources?.["storage"] ?? "0");
+  // Quotas count the allocated size, so it is stored before the volume can grow.
+  const claim = isNew ? yield* updateResizeStatus(found, nowMs, { ...inProgress, allocated: target }) : found;
   if (isNew)
     yield* record(claim, "Normal", "Resizing", `External resizer is resizing volume ${keyOf(volume)}`);
   const outcome = isReplicated(volume)
     ? yield* replication.growCopies(view, { id, sizeBytes })
     : yield* callNode(view, node, "grow", { id, sizeBytes });
-  if (outcome.state === "working") return yield* updateResizeStatus(claim, nowMs, { type: "Resizing" });
+  if (outcome.state === "working") return void (yield* updateResizeStatus(claim, nowMs, inProgress));
   if (outcome.state !== "done") {
     const message = `resize volume "${keyOf(volume)}" failed: ${outcome.message}`;
     yield* record(claim, "Warning", "VolumeResizeFailed", message);
-    // Keep the first message. Updating it on each attempt would trigger another attempt, in an endless loop.
-    if (findCondition(claim.status.conditions, "ControllerResizeError") === undefined)
-      yield* updateResizeStatus(claim, nowMs, { type: "ControllerResizeError", message });
+    const state = outcome.state === "failed" ? "ControllerResizeInfeasible" : "ControllerResizeInProgress";
+    yield* updateResizeStatus(claim, nowMs, { state, condition: { type: "ControllerResizeError", message } });
     retryWithBackoff(message);
   }
-  const capacity = { storage: formatVolumeSize(outcome.result.sizeBytes) };
-  if (!equal(capacity, volume.spec.capacity))
-    yield* update(persistentVolumes, { ...volume, spec: { ...volume.spec, capacity } });
+  const capacity = formatVolumeSize(outcome.result.sizeBytes);
+  // Beyond rounding, a volume is larger than its target only if an earlier, larger expansion has succeeded after all.
+  const allocated = outcome.result.sizeBytes > volumeSize(sizeBytes, undefined) ? capacity : target;
+  if (capacity !== volume.spec.capacity?.["storage"])
+    yield* update(persistentVolumes, {
+      ...volume,
+      spec: { ...volume.spec, capacity: { storage: capacity } },
+    });
   if (outcome.result.awaitsRestart) {
     if (findCondition(claim.status.conditions, "FileSystemResizePending") === undefined)
       yield* record(
@@ -60,25 +82,43 @@ export function* expand(
         "FileSystemResizeRequired",
         "Require file system resize of volume on node",
       );
-    yield* updateResizeStatus(claim, nowMs, { type: "FileSystemResizePending", message: pendingMessage });
+    yield* updateResizeStatus(claim, nowMs, { ...awaitingRestart, allocated });
     return yield* requeueAfter(pendingCheckMs);
   }
-  yield* updateResizeStatus(claim, nowMs, undefined, capacity);
+  yield* updateResizeStatus(claim, nowMs, { allocated, capacity });
   yield* record(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
 }
 
-/** Sets the given resize condition on the PVC, and removes the other resize conditions. */
+/** A lowered request takes effect only once the node has refused the larger size, which it may otherwise still reach. */
+function targetSizeOf(claim: PersistentVolumeClaim): string {
+  const requested = claim.spec.resources?.requests?.["storage"] ?? "0";
+  const allocated = claim.status.allocatedResources?.["storage"] ?? "0";
+  const wasRefused = claim.status.allocatedResourceStatuses?.["storage"] === "ControllerResizeInfeasible";
+  return wasRefused || quantityValue(requested) > quantityValue(allocated) ? requested : allocated;
+}
+
+/**
+ * Replaces the PVC's resize state and condition. An existing condition keeps its message, because an update on each
+ * failed attempt would trigger another attempt, in an endless loop.
+ */
 function* updateResizeStatus(
   claim: PersistentVolumeClaim,
   nowMs: number,
-  condition?: { type: string; message?: string },
-  capacity = claim.status.capacity ?? {},
-): Plan {
+  { state, condition, allocated, capacity }: Progress,
+): Plan<PersistentVolumeClaim> {
   const kept = (claim.status.conditions ?? []).filter(
     ({ type }) => type === condition?.type || !conditionTypes.includes(type),
   );
   const isUpToDate = condition === undefined || findCondition(kept, condition.type) !== undefined;
-  const conditions = isUpToDate ? kept : setCondition(kept, { ...condition, status: "True" }, nowMs);
-  const status = { ...claim.status, conditions, capacity };
-  if (!equal(status, claim.status)) yield* updateStatus(persistentVolumeClaims, { ...claim, status });
+  const { storage: _, ...otherStates } = claim.status.allocatedResourceStatuses ?? {};
+  const status = {
+    ...claim.status,
+    conditions: isUpToDate ? kept : setCondition(kept, { ...condition, status: "True" }, nowMs),
+    allocatedResourceStatuses: { ...otherStates, ...(state && { storage: state }) },
+    ...(allocated && { allocatedResources: { ...claim.status.allocatedResources, storage: allocated } }),
+    ...(capacity && { capacity: { storage: capacity } }),
+  };
+  return equal(status, claim.status)
+    ? claim
+    : yield* updateStatus(persistentVolumeClaims, { ...claim, status });
 }
