@@ -1,5 +1,6 @@
 /** Defines the sets of upstream's end-to-end tests that `npm run conformance -- --set` selects. */
 import type { ClusterSetup } from "./cluster.ts";
+import { installSnapshotController, isolateTemporaryDirectories } from "./storage/setup.ts";
 
 export interface TestSet extends ClusterSetup {
   /** A Ginkgo label filter. */
@@ -13,6 +14,8 @@ export interface TestSet extends ClusterSetup {
 }
 
 const defaultGates = "!Alpha && !Feature: containsAny OffByDefault";
+/** `Disruptive` tests restart a systemd unit named kubelet over SSH. */
+const storageLabels = `!Disruptive && !Feature: containsAny {SELinux, Windows} && ${defaultGates}`;
 
 export const testSets = {
   conformance: { labels: "Conformance" },
@@ -31,6 +34,29 @@ export const testSets = {
   hpa: { labels: `Feature: containsAny HPA && ${defaultGates}`, addons: ["metrics"] },
   dra: { labels: `DRA && !Conformance && ${defaultGates}` },
   scheduling: { labels: `sig-scheduling && Serial && !Conformance && ${defaultGates}` },
+  "csi-mock": {
+    labels: storageLabels,
+    focus: "CSI Mock|MutableCSINodeAllocatableCount",
+    prepare: installSnapshotController,
+  },
+  "csi-hostpath": {
+    labels: storageLabels,
+    focus: "\\[Driver: csi-hostpath\\]",
+    prepare: installSnapshotController,
+  },
+  "in-tree-volumes": {
+    labels: storageLabels,
+    focus: "\\[Driver: (emptydir|hostPath|hostPathSymlink|local)\\]",
+    // These drivers have no provisioner, so the tests that need one would only skip themselves.
+    skip: ["gce-localssd", "Testpattern: (Dynamic|Generic Ephemeral)"],
+    prepare: isolateTemporaryDirectories,
+  },
+  "network-volumes": { labels: storageLabels, focus: "\\[Driver: (nfs|nfs3|iscsi)\\]" },
+  "external-storage": {
+    labels: storageLabels,
+    focus: "^External Storage",
+    suiteFlags: [`--storage.testdriver=${import.meta.dirname}/storage/local.yaml`],
+  },
   all: { labels: "" },
 } satisfies Record<string, TestSet>;
 
