@@ -262,7 +262,16 @@ describe("one node", { skip }, () => {
       "the volume follows the ConfigMap",
       async () => (await kubectl.ok(["exec", "volumes", "--", "cat", "/settings/file.txt"])) === "changed",
     );
+    const directory = `/var/lib/kubelet/pods/${await kubectl.ok(["get", "pod/volumes", "-o", "jsonpath={.metadata.uid}"])}`;
+    const shown = (path: string) => `${directory}/volumes/kubernetes.io~${path}`;
+    const files = ["configmap/settings/file.txt", "secret/keys/PASSWORD", "empty-dir/scratch/a"];
+    assert.deepEqual(
+      files.map((path) => readFileSync(shown(path), "utf8")),
+      ["changed", "s3cret", ""],
+    );
+    assert.match(await must("stat", ["--file-system", "--format=%T", shown("secret/keys")]), /^tmpfs/);
     await kubectl.ok(["delete", "pod/volumes", "configmap/settings", "secret/keys"]);
+    assert.ok(!existsSync(directory));
   });
 
   test("exec ends with the command's exit code while stdin is still flowing", async () => {
@@ -645,6 +654,8 @@ describe("one node", { skip }, () => {
     assert.equal(stopped.code, 0, stopped.stderr);
     assert.ok(existsSync(join(home, "asked")));
     assert.deepEqual(findShims(join(dataDir, "containerd/c.sock")), []);
+    for (const uid of readdirSync(join(dataDir, "agent/pods")))
+      assert.ok(!existsSync(`/var/lib/kubelet/pods/${uid}`));
     rmSync(join(home, "runs"));
     await trivet("start");
     await waitFor("the pod again", () => existsSync(join(home, "runs")));

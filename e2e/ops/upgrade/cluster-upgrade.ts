@@ -39,6 +39,7 @@ import { Writer } from "../../harness/writer.ts";
 const skip = skipUnlessRoot || skipUnlessHistory || (!hasKubectl && needs.debianPackages);
 const clusterIP = "jsonpath={.spec.clusterIP}";
 const clusterIPs = "jsonpath={.items[*].spec.clusterIP}";
+const uids = "jsonpath={.items[*].metadata.uid}";
 const servicesEach = 10;
 const volumeDir = "/var/lib/claimed";
 const names = ["n1", "n2", "n3", "n4"];
@@ -71,6 +72,11 @@ function upgradeTests(earlier: typeof lastRelease): void {
     lab.mustRun(node, [launcher, ...args], { timeoutMs: 4 * waitTimeoutMs });
   const inData = (node: string, path: string) => lab.pathOf(node, `/var/lib/trivet/${path}`);
   const installedReleases = (node: string) => readdirSync(inData(node, "releases"));
+  const podDirectories = () => readdirSync(lab.pathOf("n3", "/var/lib/kubelet/pods")).sort();
+  const podsOfWorker = async () =>
+    (await kubectl.ok(["get", "pods", "-A", "--field-selector=spec.nodeName=n3", "-o", uids]))
+      .split(" ")
+      .sort();
   const versions = () =>
     Promise.all(
       names.map(
@@ -257,13 +263,34 @@ function upgradeTests(earlier: typeof lastRelease): void {
     );
   });
 
+  test("an upgraded node gets the standard layout only on request, and restarts no container for it", async () => {
+    const uid = await kubectl.ok(["get", "pod", "keeper", "-o", "jsonpath={.metadata.uid}"]);
+    const readScratch = (pods: string) =>
+      lab.mustRun("n3", ["cat", `${pods}/${uid}/volumes/kubernetes.io~empty-dir/scratch/file`]);
+    assert.deepEqual(podDirectories(), [uid]);
+    await assert.rejects(readScratch("/var/lib/kubelet/pods"));
+
+    await trivet("n3", "up", "--host-layout", "standard");
+    assert.equal(await waitFor("the emptyDir", () => readScratch("/var/lib/kubelet/pods")), "kept\n");
+    assert.equal(await readScratch("/var/lib/trivet/agent/pods"), "kept\n");
+    assert.deepEqual(podDirectories(), await podsOfWorker());
+    assert.deepEqual(await describeContainers(kubectl), containers);
+  });
+
   test("PVC data survives the deletion of a pod that the earlier release started", async () => {
     await kubectl.ok(["delete", "pod", "keeper"]);
     assert.equal(
       await lab.mustRun("n3", ["cat", `${volumeDir}/local/file`, `${volumeDir}/hostPath/file`]),
       "kept\nkept\n",
     );
-    assert.equal(await lab.mustRun("n3", ["ls", "/var/lib/kubelet/pods"]), "");
+    assert.deepEqual(podDirectories(), await podsOfWorker());
+  });
+
+  test("the node returns to the private layout, and restarts no container for it", async () => {
+    const remaining = await describeContainers(kubectl);
+    await trivet("n3", "up", "--host-layout", "private");
+    assert.deepEqual(podDirectories(), []);
+    assert.deepEqual(await describeContainers(kubectl), remaining);
   });
 
   test("the error names an unreachable node", async () => {

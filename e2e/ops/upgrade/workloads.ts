@@ -12,7 +12,8 @@ export async function startPodOnEachNode(kubectl: Kubectl, name = "bystander"): 
 }
 
 /**
- * Starts a pod on `nodeName` with a local and a hostPath PersistentVolume below `directory`. It writes a file to each.
+ * Starts a pod on `nodeName` with a local and a hostPath PersistentVolume below `directory`, and an emptyDir. It writes
+ * a file to each.
  */
 export async function startPodWithVolumes(
   kubectl: Kubectl,
@@ -36,16 +37,20 @@ export async function startPodWithVolumes(
   const container = {
     name: "keeper",
     image: demoImage,
-    command: ["sh", "-c", "trap exit TERM; echo kept | tee -a /local/file /hostpath/file; sleep 3600 & wait"],
-    volumeMounts: names.map((name) => ({ name, mountPath: `/${name}` })),
+    command: [
+      "sh",
+      "-c",
+      "trap exit TERM; echo kept | tee -a /local/file /hostpath/file /scratch/file; sleep 3600 & wait",
+    ],
+    volumeMounts: [...names, "scratch"].map((name) => ({ name, mountPath: `/${name}` })),
   };
-  const volumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+  const claims = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
   const metadata = { name: "keeper", labels: { app: "keeper" } };
   await kubectl.apply({
     apiVersion: "v1",
     kind: "Pod",
     metadata,
-    spec: { nodeName, containers: [container], volumes },
+    spec: { nodeName, containers: [container], volumes: [...claims, { name: "scratch", emptyDir: {} }] },
   });
   await kubectl.ok(["wait", "--for=condition=Ready", "pod/keeper", "--timeout=180s"]);
 }

@@ -73,7 +73,8 @@ test(
     const get = (what: string, path: string) =>
       kubectl.ok(["get", ...what.split(" "), "-o", `jsonpath={${path}}`]);
     const mountsOn = async (node: string) =>
-      (await lab.do("exec", node, "--", "cat", "/proc/mounts")).match(/\/var\/lib\/kubelet\/\S+/g) ?? [];
+      (await lab.do("exec", node, "--", "cat", "/proc/mounts")).match(/\/var\/lib\/kubelet\/\S+csi\/\S+/g) ??
+      [];
     const options = JSON.stringify({ name, kubeletDir: "/var/lib/kubelet", storeDir: "/var/lib/disks" });
     // The drivers exit when their lab hosts stop.
     for (const node of ["n1", "n2"])

@@ -9,10 +9,12 @@ import { startAgent } from "#node/kubelet/agent.ts";
 import { stopSandboxes } from "#node/kubelet/cri/stop-sandboxes.ts";
 import { readHostDns } from "#node/kubelet/host-dns.ts";
 import { ensureDemoImage } from "#node/kubelet/images/images.ts";
+import { findOtherKubelet } from "#node/kubelet/other-kubelet.ts";
 import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { isStatic } from "#node/kubelet/plan/static-pod.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { verifyNodeByReview } from "#cluster/pki/certificate-review.ts";
+import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { writeSandboxState } from "#cluster/state/sandbox-state.ts";
 import type { SandboxState } from "#cluster/state/sandbox-state.ts";
@@ -175,6 +177,7 @@ function startKubelet(
     rediscoverRuntimes: () => containerd.restartIfOutdated(),
     dataDir: paths.agent,
     kubeletDir: hostKubeletDir,
+    hasStandardLayout: readHostLayout(paths.dataDir) === "standard" && findOtherKubelet() === undefined,
     logDir: paths.podLogs,
     nodeLogDir: "/var/log",
     serving: {

@@ -66,6 +66,7 @@ export function createCore(options: AgentOptions, paths: AgentPaths, machine: Ma
     nodeName,
     machine,
     paths,
+    hasStandardLayout: options.hasStandardLayout === true,
     settings,
     meter,
     runtime: new RuntimeClient(options.containerdSocket, meter, () => settings.current.runtimeRequestTimeout),

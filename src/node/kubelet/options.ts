@@ -24,6 +24,8 @@ export interface AgentOptions extends PullOptions {
   dataDir: string;
   /** The directory that plugins see as /var/lib/kubelet. Defaults to `dataDir`. */
   kubeletDir?: string;
+  /** Whether `kubeletDir` also shows what node agents expect there: all pods and volumes, and the CPU manager's policy. */
+  hasStandardLayout?: boolean;
   volumePlugins?: VolumeContext["morePlugins"];
   /** Deletes some expendable data on a directory's file system. Resolves with false if there is none. */
   freeDisk?: (directory: string) => Promise<boolean>;

@@ -1,13 +1,9 @@
 /** Tests real mounts, each test in its own mount namespace. */
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
-import { mkdtempDisposableSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
-import { needs } from "#lib/testing/needs.test-support.ts";
+import { inMountNamespace, skipUnlessMounts } from "./mounts.test-support.ts";
 
-const options = { skip: spawnSync("unshare", ["--mount", "true"]).status !== 0 && needs.root };
+const options = { skip: skipUnlessMounts };
 
 test("unmounts stacked mounts and mounts behind a link, but not hidden mounts", options, () => {
   const remaining = inNamespace(`
@@ -47,11 +43,5 @@ test("a hidden mount is not mistaken for the tmpfs that keeps Secrets off the di
 });
 
 function inNamespace(script: string): string {
-  using scratch = mkdtempDisposableSync(join(tmpdir(), "trivet-mounts-"));
-  const prelude = `mounted() { mkdir -p "$1"; mount -t tmpfs tmpfs "$1"; touch "$1/mark"; }
-    call() { "${process.execPath}" -e "require('${import.meta.dirname}/mounts.ts').$1"; }`;
-  return execFileSync("unshare", ["--mount", "sh", "-ec", prelude + script], {
-    cwd: scratch.path,
-    encoding: "utf8",
-  });
+  return inMountNamespace(`require('${import.meta.dirname}/mounts.ts')`, script);
 }

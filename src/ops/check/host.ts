@@ -10,6 +10,7 @@ import { failure } from "#ops/diagnostics/problem.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
 import { slowDiskProblem } from "#ops/diagnostics/slow-disk.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
+import { layoutProblems } from "#ops/service/layout-checks.ts";
 import { diskProblem, portProblem } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
 import { resultOf } from "./result.ts";
@@ -29,7 +30,7 @@ export async function checkPodRequirements(dataDir: string, cni: string | undefi
       programs,
       programs.length === 0 && missing.length > 0 ? `"trivet up" installs ${missing.join(", ")}` : undefined,
     ),
-    resultOf("platform", platform),
+    resultOf("platform", [...platform, ...(await layoutProblems(dataDir))]),
   ];
 }
 

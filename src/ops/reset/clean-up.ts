@@ -8,6 +8,7 @@ import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Cgroups, podsCgroup } from "#node/kubelet/cgroups.ts";
 import { runtimeProcesses } from "#node/kubelet/containerd/processes.ts";
+import { removeCpuManagerState } from "#node/kubelet/hardware/cpu-manager-state.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 import { removeLogsExcept } from "#node/kubelet/log-directories.ts";
@@ -89,6 +90,7 @@ export async function cleanUp(
 async function removeSharedDirectories(): Promise<void> {
   await removeAttachments();
   await removeKubeletSockets(hostKubeletDir);
+  removeCpuManagerState(hostKubeletDir);
   for (const path of sharedDirectories)
     await rmdir(path).catch(ignoreErrorCodes("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY", "EROFS"));
 }

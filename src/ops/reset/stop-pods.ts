@@ -13,8 +13,9 @@ import {
   stopDaemon,
 } from "#node/kubelet/containerd/processes.ts";
 import { formatGrpcError, RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
-import { hostKubeletDir } from "#node/kubelet/paths.ts";
+import { AgentPaths, hostKubeletDir } from "#node/kubelet/paths.ts";
 import { stopSandboxes } from "#node/kubelet/shutdown/without-agent.ts";
+import { PodDirectories } from "#node/kubelet/volumes/pod-directories.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
@@ -61,6 +62,10 @@ export async function stopPods(
   await killShims(paths.containerdSocket);
   for (const path of networks)
     await runBestEffort("removing a pod's network", report, () => removeWithMounts(path));
+  const directories = new PodDirectories(
+    new AgentPaths(paths.agent, paths.podLogs, undefined, hostKubeletDir),
+  );
+  await runBestEffort("removing pod directories", report, () => directories.removeAll());
   await runBestEffort("stopping shared volumes", report, () => addons.stopSharedVolumes(dataDir));
   if (mode === "abrupt") return;
   await runBestEffort("detaching volumes", report, async () => {

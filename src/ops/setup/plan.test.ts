@@ -3,6 +3,7 @@ import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync }
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
+import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { settingKeys, settings } from "#ops/config/settings.ts";
@@ -227,6 +228,18 @@ test("an MTU must leave IPv6 pods their minimum, and can be removed", async (t) 
   assert.deepEqual(await up("mtu: 1410"), ["~ mtu: 1280 -> 1410"]);
   await up("{}");
   assert.equal(readNodeSettings(dataDir).mtu, undefined);
+});
+
+test("an older node changes its host layout only on request, keeps it, and passes it on", async (t) => {
+  const { dataDir, up } = await setUp(t);
+  const backedUp = readIdentity(dataDir)!;
+  assert.deepEqual(await up("host-layout: private"), []);
+  assert.deepEqual(await up("host-layout: standard"), ["~ host-layout: private -> standard"]);
+  assert.deepEqual(await up("{}"), []);
+  assert.equal(readIdentity(dataDir)!.settings.hostLayout, "standard");
+  writeIdentity(dataDir, backedUp);
+  assert.equal(readHostLayout(dataDir), "standard");
+  assert.deepEqual(await up("{}", { "host-layout": ["private"] }), ["~ host-layout: standard -> private"]);
 });
 
 test("--etcd-api=false disables an API that a flag enabled since the last time", async (t) => {

@@ -24,6 +24,7 @@ import { kubeconfigPath } from "#lib/host/paths.ts";
 import { execute } from "#lib/host/subprocess.ts";
 import { installKubeconfigs, kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
 import { installPackages, requireCgroups, requireDisk, requireFreePort } from "#ops/service/preflight.ts";
+import { layoutProblems } from "#ops/service/layout-checks.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
@@ -51,6 +52,7 @@ export async function startForUsers(context: OperationContext, options: StartOpt
 
 /** Like `startForUsers`, for a node that is already Ready. */
 export async function installUserTools(context: OperationContext, options: StartOptions): Promise<string> {
+  reportProblems(context, options.dataDir, await layoutProblems(options.dataDir));
   await prepareCommands(context, options).finish();
   return copyKubeconfig(context, options.dataDir, kubectlUsers());
 }
@@ -156,6 +158,7 @@ export async function startAndWait(
     }
     return "Ready";
   });
+  reportProblems(context, options.dataDir, await layoutProblems(options.dataDir));
   return copyKubeconfig(context, options.dataDir, users);
 }
 

@@ -26,6 +26,7 @@ export interface HardwareHost {
   clock: Clock;
   logger: Logger;
   paths: AgentPaths;
+  hasStandardLayout: boolean;
   runtime: RuntimeClient;
   settings: LiveSettings;
   nodeName: string;

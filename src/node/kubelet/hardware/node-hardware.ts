@@ -10,6 +10,7 @@ import { qosClassOf } from "#kube/kinds/core/pod-requests.ts";
 import type { PluginHandlers } from "#node/plugin-registry/handshake.ts";
 import type { Pod } from "../types.ts";
 import type { AgentHardware, HardwareHost } from "./agent-hardware.ts";
+import { removeCpuManagerState, writeCpuManagerState } from "./cpu-manager-state.ts";
 
 export class NodeHardware {
   /** The handlers to add to the plugin registry. */
@@ -42,6 +43,8 @@ export class NodeHardware {
       logger.warn("failed to start the resource managers; devices are unavailable", { error: String(error) });
     if (existsSync(this.#checkpointPath) || hasPolicy(settings.current)) await this.#load();
     settings.onChange(() => void (hasPolicy(settings.current) && this.#load().catch(logError)));
+    this.#announceCpuPolicy();
+    settings.onChange(() => this.#announceCpuPolicy());
     for (const directory of socketDirectories)
       await listenAsKubelet(join(paths.kubeletDir, directory), (socket) => {
         this.#load().then(
@@ -74,6 +77,16 @@ export class NodeHardware {
       (each) => each.close(),
       () => undefined,
     );
+  }
+
+  #announceCpuPolicy(): void {
+    const { hasStandardLayout, logger, paths, settings } = this.#host;
+    try {
+      if (hasStandardLayout) writeCpuManagerState(paths.kubeletDir, settings.current.cpuManagerPolicy);
+      else removeCpuManagerState(paths.kubeletDir);
+    } catch (error) {
+      logger.warn("failed to update cpu_manager_state", { error: String(error) });
+    }
   }
 
   #load(): Promise<AgentHardware> {

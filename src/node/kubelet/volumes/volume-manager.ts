@@ -26,6 +26,8 @@ import { ensureHostPath } from "#node/volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
 import { isMountPoint, mountTmpfs, removeWithMounts, unmountBelow } from "#node/volumes/mounts.ts";
 import { errorMessage } from "#lib/base/errors.ts";
+import type { Logger } from "#lib/base/ports.ts";
+import { PodDirectories } from "./pod-directories.ts";
 
 type Volume = NonNullable<Pod["spec"]["volumes"]>[number];
 
@@ -51,6 +53,8 @@ export interface VolumeManagerOptions {
   plugins: PluginVolumes;
   runtime: RuntimeClient;
   paths: AgentPaths;
+  hasStandardLayout: boolean;
+  logger: Logger;
   references: ReferenceCache;
   tokens: TokenManager;
   node: () => NodeFacts;
@@ -76,6 +80,7 @@ export class VolumeManager {
   /** PVCs and inline volumes such as CSI and NFS, which are mounted in the background. */
   readonly plugins: PluginVolumes;
   #options: VolumeManagerOptions;
+  #directories: PodDirectories;
   /** The digest of the files last written, by pod UID and volume name, so that a no-op sync reads no files. */
   #written = new Map<string, Map<string, string>>();
   /** The volumes that need no plugin, by pod UID and volume name. */
@@ -85,6 +90,7 @@ export class VolumeManager {
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
+    this.#directories = new PodDirectories(options.paths);
     this.plugins = options.plugins;
     this.images = new ImageVolumes(options.runtime, options.paths);
   }
@@ -97,6 +103,7 @@ export class VolumeManager {
     if (!(await isMountPoint(paths.memory))) await mountTmpfs(paths.memory, undefined, "0750");
     // The files inside have the modes that containers need, so only these two directories keep host users out.
     for (const directory of [paths.pods, paths.memory]) await chmod(directory, 0o750);
+    await this.#applyLayout().catch((error: unknown) => this.#logLayoutFailure(error));
     await this.plugins.start();
   }
 
@@ -124,6 +131,7 @@ export class VolumeManager {
           result.paths.set(volume.name, (known.path = directory));
       }
     }
+    if (this.#options.hasStandardLayout) result.failures.push(...(await this.#show(pod.metadata.uid ?? "")));
     return result;
   }
 
@@ -162,9 +170,11 @@ export class VolumeManager {
       this.#known.delete(uid);
     });
     // Remove Secrets and emptyDirs first, so that they do not wait for a driver.
+    await this.#directories.unmountVolumes(uid);
     for (const directory of [paths.subPaths(uid), paths.podMemory(uid), paths.volume(uid, "empty-dir", "")])
       await removeWithMounts(directory);
     await this.plugins.release(uid, "all");
+    await this.#directories.remove(uid);
     await unmountBelow(paths.pod(uid));
     await this.images.release(uid);
     await removeTree(paths.pod(uid));
@@ -183,6 +193,32 @@ export class VolumeManager {
   async leftovers(): Promise<string[]> {
     const { pods, memory } = this.#options.paths;
     return [...new Set([...(await readdir(pods)), ...(await readdir(memory)), ...this.plugins.users()])];
+  }
+
+  /** Gives the adopted pods their directories, and removes those that another layout or release has left. */
+  async #applyLayout(): Promise<void> {
+    const { hasStandardLayout, paths } = this.#options;
+    const uids = hasStandardLayout ? await readdir(paths.pods) : [];
+    await this.#directories.removeAll({ except: uids });
+    for (const uid of uids) await this.#directories.create(uid);
+  }
+
+  /** Shows the pod in the kubelet directory. A failure does not stop the pod, which does not use that directory. */
+  async #show(uid: string): Promise<VolumeError[]> {
+    const failures: VolumeError[] = [];
+    await this.#directories.create(uid).catch((error: unknown) => this.#logLayoutFailure(error));
+    for (const { name, plugin, path } of this.#known.get(uid)?.values() ?? [])
+      if (path !== undefined)
+        await this.#directories
+          .mountVolume(uid, plugin, name, path)
+          .catch((error: unknown) => failures.push(new VolumeError(name, error)));
+    return failures;
+  }
+
+  #logLayoutFailure(error: unknown): void {
+    this.#options.logger.warn("failed to update the pod directories for node agents", {
+      error: String(error),
+    });
   }
 
   async #prepareOne(pod: Pod, volume: Volume, podIps: readonly string[]): Promise<string> {
