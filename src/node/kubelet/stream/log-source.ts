@@ -8,11 +8,7 @@ export function runningInstance(view: PodView, container: string): ContainerView
   const found = view.containers.find(
     (each) => each.phase === "running" && (container === "" || each.name === container),
   );
-  if (!found)
-    throw new StatusError(
-      "InternalError",
-      `unable to upgrade connection: container not found (${JSON.stringify(container)})`,
-    );
+  if (!found) throw new StatusError("InternalError", `container not found (${JSON.stringify(container)})`);
   return found;
 }
 

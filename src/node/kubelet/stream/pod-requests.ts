@@ -20,9 +20,13 @@ const maxFormBytes = 64 * 1024;
 
 export function route(node: NodeView, url: URL): Route {
   const [verb = "", namespace, name, ...rest] = url.pathname.split("/").slice(1).map(decodeURIComponent);
+  // A force-deleted pod may still be stopping. It precedes its successor, or has no spec if the kubelet has restarted.
   const pod = node
     .pods()
-    .find((each) => each.metadata.namespace === namespace && each.metadata.name === name);
+    .findLast(
+      ({ metadata, spec }) =>
+        metadata.namespace === namespace && metadata.name === name && spec.containers.length > 0,
+    );
   if (!pod) throw new StatusError("NotFound", `pod ${JSON.stringify(name)} not found`);
   // The path is /verb/namespace/pod/container or /verb/namespace/pod/uid/container.
   return { verb, pod, container: rest.at(-1) ?? "", query: url.searchParams };

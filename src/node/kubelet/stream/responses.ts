@@ -1,16 +1,27 @@
 /** Writes the HTTP responses of the kubelet API. */
 import type { ServerResponse } from "node:http";
+import type { Socket } from "node:net";
 import { StatusError } from "#lib/base/errors.ts";
 import { formatExposition } from "#lib/base/exposition.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
+import { closeGracefully } from "#lib/base/sockets.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 
 /** Sends the error as a Status, which the API server forwards to the client unchanged. */
 export function sendError(response: ServerResponse, error: unknown): void {
-  const status =
-    error instanceof StatusError ? error : new StatusError("InternalError", formatGrpcError(error));
+  const status = toStatusError(error);
   response.writeHead(status.code, { "content-type": "application/json" });
   response.end(JSON.stringify(status.toStatus()));
+}
+
+/** Like `sendError`. Plain text would not do: kubectl decodes a text that contains ": " as an empty Status in YAML. */
+export function refuseUpgrade(socket: Socket, error: unknown): void {
+  const status = toStatusError(error);
+  const body = JSON.stringify(status.toStatus());
+  socket.write(
+    `HTTP/1.1 ${status.code} Error\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(body)}\r\nConnection: close\r\n\r\n${body}`,
+  );
+  closeGracefully(socket);
 }
 
 export function sendText(response: ServerResponse, status: number, body: string | Uint8Array): void {
@@ -29,4 +40,8 @@ export function sendMetrics(response: ServerResponse, families: MetricFamily[]):
 export function sendJson(response: ServerResponse, body: unknown): void {
   response.writeHead(200, { "content-type": "application/json" });
   response.end(JSON.stringify(body));
+}
+
+function toStatusError(error: unknown): StatusError {
+  return error instanceof StatusError ? error : new StatusError("InternalError", formatGrpcError(error));
 }

@@ -6,10 +6,8 @@ import { createServer } from "node:https";
 import type { IncomingMessage } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import type { TLSSocket } from "node:tls";
-import { StatusError } from "#lib/base/errors.ts";
 import { getOwn } from "#lib/base/json.ts";
 import { declaresBody, HeadMemoryBudget, Http1HeadTracker, maxHeadBytes } from "#lib/base/request-heads.ts";
-import { closeGracefully } from "#lib/base/sockets.ts";
 import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import { replaceableCredentials, splitBundle } from "#lib/tls/credentials.ts";
 import type { TlsCredentials } from "#lib/tls/credentials.ts";
@@ -19,7 +17,7 @@ import type { AgentContext } from "../context.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 import type { ImageSharing } from "../image-sharing/sharing.ts";
 import { UsageReader } from "../stats/usage.ts";
-import { sendError } from "./responses.ts";
+import { refuseUpgrade, sendError } from "./responses.ts";
 import { AgentAuthorizer, nodeFromCertificate } from "./authorizer.ts";
 import { handle, requireDebugging } from "./routes.ts";
 import type { Sources } from "./routes.ts";
@@ -145,15 +143,6 @@ export async function startAgentServer(
         for (const socket of sockets.keys()) socket.destroy();
       }),
   };
-}
-
-function refuseUpgrade(socket: Socket, error: unknown): void {
-  const code = error instanceof StatusError ? error.code : 500;
-  const text = `${formatGrpcError(error)}\n`;
-  socket.write(
-    `HTTP/1.1 ${code} Error\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: ${Buffer.byteLength(text)}\r\nConnection: close\r\n\r\n${text}`,
-  );
-  closeGracefully(socket);
 }
 
 /** Returns false unless the authorized request is for one of `streams`. */
