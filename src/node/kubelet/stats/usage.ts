@@ -182,6 +182,7 @@ export class UsageReader {
       reading = { atMs, cpuNanoSeconds: total, cpuNanoCores: Math.round((spent * 1000) / elapsedMs) };
       this.#readings.set(key, reading);
     }
-    return { startedAtMs, cpuNanoSeconds: reading.cpuNanoSeconds, cpuNanoCores: reading.cpuNanoCores };
+    // Clients compute their own rates from the counter, so it must not depend on when another client last read it.
+    return { startedAtMs, cpuNanoSeconds: total, cpuNanoCores: reading.cpuNanoCores };
   }
 }
