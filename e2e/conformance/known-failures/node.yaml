@@ -5,6 +5,12 @@
   tests:
     - Mount propagation should propagate mounts within defined scopes
 
+- reason: As in upstream's defaults, the beta versions of resource.k8s.io are not served.
+  cause: the server could not find the requested resource
+  tests:
+    - "[Feature:DynamicResourceAllocation] with v1beta1 API"
+    - "[Feature:DynamicResourceAllocation] with v1beta2 API"
+
 # Limits of the test machine
 
 - reason: The kernel has no dummy network devices.

@@ -100,6 +100,7 @@ export class ClaimManager {
 
   async #prepareOne(pod: PodObject, { metadata, status }: ResourceClaim): Promise<void> {
     const { namespace = "", name = "", uid = "" } = metadata;
+    if (!this.#context.state.claims.has(uid)) this.#requireNoPredecessor(namespace, name);
     const names = new Set((status?.allocation?.devices.results ?? []).map(({ driver }) => driver));
     // Look up the drivers before checkpointing, so that a pod whose driver never registered can be deleted.
     const drivers = this.#prepared.has(uid)
@@ -113,6 +114,13 @@ export class ClaimManager {
       record.devices[each] = await driver.call("NodePrepareResources", { namespace, name, uid });
     await this.#context.save();
     this.#prepared.add(uid);
+  }
+
+  /** A force-deleted pod frees its devices in the API before the driver has released them. */
+  #requireNoPredecessor(namespace: string, name: string): void {
+    for (const [uid, claim] of this.#context.state.claims)
+      if (claim.namespace === namespace && claim.name === name)
+        throw new Error(`old ResourceClaim with same name ${name} and different UID ${uid} still exists`);
   }
 
   async #unprepareOne(podUid: string, uid: string, record: ClaimState): Promise<void> {

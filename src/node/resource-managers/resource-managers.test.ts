@@ -196,6 +196,34 @@ test("with a v1beta1 DRA driver, a failed prepare is undone, health expires, and
   assert.equal(await slices(), "other.test");
 });
 
+test("a recreated ResourceClaim is prepared only after its predecessor has been unprepared", async (t) => {
+  const { client, hardware, kubeletDir, stack } = await setUp(t);
+  const name = "dra.test";
+  const driver = stack.adopt(await startDriver(kubeletDir, name, "x.test/d=1", "v1.DRAPlugin"), (each) =>
+    each.close(),
+  );
+  const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
+  await hardware.drivers.register({ type: "", name, endpoint, supportedVersions: ["v1.DRAPlugin"] });
+  const createPodAndClaim = async (uid: string) => {
+    const status = { reservedFor: [{ uid }], allocation: { devices: { results: [{ driver: name }] } } };
+    await client.create(resourceClaims, {
+      metadata: { name: "c", namespace: "shop", uid: `c-${uid}` },
+      status,
+    });
+    return podOf({ resourceClaims: [{ name: "own", resourceClaimName: "c" }] }, { uid });
+  };
+  await hardware.claims.prepare(await createPodAndClaim("old"), false);
+  await client.delete(resourceClaims, "shop", "c");
+  const pod = await createPodAndClaim("new");
+  await assert.rejects(
+    hardware.claims.prepare(pod, false),
+    /same name c and different UID c-old still exists/,
+  );
+  await hardware.claims.unprepare("old");
+  await hardware.claims.prepare(pod, false);
+  assert.deepEqual(driver.calls, ["+c", "-c", "+c"]);
+});
+
 test("CDI: the later directory wins, an invalid file is skipped, and an unknown device is reported", async (t) => {
   const [etc, run] = [tempDir(t), tempDir(t)];
   const spec = (value: string) =>
