@@ -86,6 +86,8 @@ export class SchedulerCache {
   readonly #assumedByNode = new Map<string, Set<Pod>>();
   /** Unscheduled pods with a nominated node, by UID. */
   readonly #nominated = new Map<string, Pod>();
+  /** Like `#nominated`, for nominations that have not been written yet. */
+  readonly #assumedNominations = new Map<string, Pod>();
 
   constructor(view: View) {
     this.#view = view;
@@ -145,6 +147,13 @@ export class SchedulerCache {
     this.#unassume(pod.metadata.uid ?? "");
   }
 
+  /** Counts the pod as nominated until the returned function is called, so that the next pod needs other victims. */
+  assumeNomination(pod: Pod, nominatedNodeName: string): () => void {
+    const { uid = "" } = pod.metadata;
+    this.#assumedNominations.set(uid, { ...pod, status: { ...pod.status, nominatedNodeName } });
+    return () => void this.#assumedNominations.delete(uid);
+  }
+
   isAssumed(uid: string): boolean {
     return this.#assumed.has(uid);
   }
@@ -181,8 +190,8 @@ export class SchedulerCache {
 
   /** Returns the nominated pods of equal or higher priority, whose resources this pod must not take. */
   #competingNominatedPods(pod: Pod): Pod[] {
-    if (this.#nominated.size === 0) return [];
-    return [...this.#nominated.values()].filter(
+    if (this.#nominated.size + this.#assumedNominations.size === 0) return [];
+    return [...new Map([...this.#nominated, ...this.#assumedNominations]).values()].filter(
       (each) =>
         each.metadata.uid !== pod.metadata.uid &&
         priorityOf(each) >= priorityOf(pod) &&

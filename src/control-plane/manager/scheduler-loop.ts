@@ -459,6 +459,7 @@ export class SchedulerLoop {
     this.#recordFailureEvent(pod, message);
     const previousNomination = pod.status.nominatedNodeName ?? "";
     const nominated = keepsNomination ? previousNomination : (preemption?.nodeName ?? "");
+    const forgetNomination = preemption && this.#cache.assumeNomination(pod, preemption.nodeName);
     try {
       if (blockingClaim !== undefined) await this.#devices.deallocate(pod, blockingClaim);
       if (preemption !== undefined) {
@@ -474,6 +475,7 @@ export class SchedulerLoop {
       message,
       nominated === previousNomination ? undefined : nominated,
     );
+    forgetNomination?.();
     this.#queue.failed(uid, blockingClaim === undefined ? rejectedBy : "error");
   }
 
