@@ -31,6 +31,7 @@ export const testSets = {
       "should enable checking invariant metrics",
     ],
   },
+  "bootstrap-tokens": { labels: "Feature: containsAny BootstrapTokens" },
   hpa: { labels: `Feature: containsAny HPA && ${defaultGates}`, addons: ["metrics"] },
   dra: { labels: `DRA && !Conformance && ${defaultGates}` },
   scheduling: { labels: `sig-scheduling && Serial && !Conformance && ${defaultGates}` },

@@ -35,6 +35,7 @@ import { replicaSetController } from "#control-plane/controllers/workloads/repli
 import { replicationControllerController } from "#control-plane/controllers/workloads/replication-controller.ts";
 import { resourceQuotaController } from "#control-plane/controllers/resource-quota.ts";
 import { roleAggregationController } from "#control-plane/controllers/access/role-aggregation.ts";
+import { clusterInfoController } from "#control-plane/controllers/access/cluster-info.ts";
 import { rootCaController } from "#control-plane/controllers/access/root-ca.ts";
 import { serviceAllocationController } from "#control-plane/controllers/services/service-allocation.ts";
 import { serviceCidrController } from "#control-plane/controllers/services/service-cidr.ts";
@@ -106,6 +107,7 @@ export function controllersFor(
       : [certificateApprovingController, certificateSigningController(options.trust)]),
     certificateCleanerController,
     bootstrapTokenCleanerController,
+    clusterInfoController(options.trust),
     bootstrapSignerController,
     validatingPolicyStatusController,
     flowSchemaController,

@@ -12,3 +12,6 @@ export const customDnsName = "coredns-custom";
 /** The ConfigMap that has a key for each enabled add-on. */
 export const addonsName = "trivet-addons";
 export const enabledValue = "enabled";
+
+/** On kube-public/cluster-info: the SHA-256 of the kubeconfig that Trivet last wrote there. */
+export const publishedDigestAnnotation = "trivet.dev/published-digest";

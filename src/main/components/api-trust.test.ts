@@ -191,6 +191,10 @@ for (const isImmediate of [false, true])
       metadata: { name: "robot", annotations: { "kubernetes.io/service-account.name": "robot" } },
       type: "kubernetes.io/service-account-token",
     });
+    await send("POST", "/api/v1/namespaces/default/endpoints", {
+      metadata: { name: "kubernetes" },
+      subsets: [{ addresses: [{ ip: "192.0.2.1" }], ports: [{ port: 16443 }] }],
+    });
     await advance(at("accept", isImmediate));
     const requests = "/apis/certificates.k8s.io/v1/certificatesigningrequests";
     const { request } = await createRequest("alice");
@@ -221,6 +225,10 @@ for (const isImmediate of [false, true])
         async () => (await get(`${namespace}/configmaps/kube-root-ca.crt`)).data?.["ca.crt"] === bundle,
         `the ConfigMap of ${phase}`,
       );
+      await until(async () => {
+        const { data } = await get("/api/v1/namespaces/kube-public/configmaps/cluster-info");
+        return data?.kubeconfig.includes(`certificate-authority-data: ${btoa(bundle)}\n`);
+      }, `cluster-info of ${phase}`);
       await until(async () => {
         const { data } = await get(`${namespace}/secrets/robot`);
         return data?.["ca.crt"] === btoa(bundle) && generationOfToken(atob(data.token)) === generation;

@@ -1,7 +1,6 @@
 /**
  * Signs the kubeconfig in the ConfigMap kube-public/cluster-info with every bootstrap token that allows signing. A
- * joining node reads the ConfigMap anonymously and verifies it with its token. This controller does not create the
- * ConfigMap, and does nothing if it is missing.
+ * client that does not know the CA yet verifies the kubeconfig with its token. `cluster-info.ts` creates the ConfigMap.
  */
 import { digest, on, requeueAfter, update } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";

@@ -2,6 +2,7 @@
  * Decides which objects have a history for `trivet undelete` and `trivet rollback`. Objects that report current state
  * or that a controller recreates have none.
  */
+import { publishedDigestAnnotation } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isControlled, typeOf } from "./identity.ts";
 
@@ -47,6 +48,7 @@ export function isTrackedName(object: KubeObject): boolean {
 export function isDerived(type: string, has: (text: string) => boolean): boolean {
   // Endpoints without addresses and labels have no managed fields, and therefore no manager.
   if (type === "Endpoints") return has('"manager":"kube-controller-manager"') || !has('"manager":');
+  if (type === "ConfigMap") return has(`"${publishedDigestAnnotation}":`);
   if (type === "IPAddress.networking.k8s.io") return has('"ipallocator.k8s.io"');
   return (type === "Pod" || type === "EndpointSlice.discovery.k8s.io") && has('"controller":true');
 }
