@@ -3,7 +3,7 @@
  * if the real host runs a node, a lab or Docker. No packet leaves the test host, and everything that the tests leave
  * behind is removed with it, also after an interrupt.
  *
- * Only the empty mount points /etc/cni and /etc/trivet stay on the real host. Concurrent test runs share them, and
+ * Only the empty mount points below /etc and /opt stay on the real host. Concurrent test runs share them, and
  * removing a mount point detaches what other hosts have mounted on it.
  */
 import { mkdtempSync } from "node:fs";

@@ -4,7 +4,7 @@
  * the host, as in a power cut. The host's disk is a directory, which survives. `/run` is a tmpfs.
  */
 import { existsSync, globSync } from "node:fs";
-import { mkdir, open, writeFile } from "node:fs/promises";
+import { cp, mkdir, open, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
 import { waitUntil } from "#lib/async/wait.ts";
@@ -19,6 +19,7 @@ import {
   removeCgroups,
 } from "./cgroups.ts";
 import { restoreDiscardsOfFreeDevices } from "#lib/host/loop-discards.ts";
+import { findCniPlugins } from "#lib/host/paths.ts";
 import { execute, startProcess } from "#lib/host/subprocess.ts";
 import { ownAccount } from "#ops/admin-client/home-files.ts";
 import { settingKeys, envVariableOf } from "#ops/config/settings.ts";
@@ -32,7 +33,7 @@ import { createWatchdogPipeScript, startWatchdog } from "./watchdog.ts";
  * The directories of which each host has a private copy, in addition to `/run`. /var/lib is mounted last, because it
  * may contain the lab's directory, which the mount then hides.
  */
-const privateDirectories = ["/etc/cni", "/etc/trivet", "/var/log", "/var/lib"];
+const privateDirectories = ["/etc/cni", "/etc/trivet", "/opt/cni", "/var/log", "/var/lib"];
 
 export function diskOf(lab: LabState, host: HostState): string {
   return join(lab.dir, "hosts", host.name);
@@ -56,6 +57,10 @@ export async function createMountPoints(lab: LabState): Promise<void> {
 export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
   const disk = diskOf(lab, host);
   for (const path of privateDirectories) await mkdir(join(disk, path), { recursive: true });
+  // The host's own /opt/cni hides the plugins of the package kubernetes-cni.
+  const plugins = findCniPlugins();
+  if (plugins?.startsWith("/opt/cni/"))
+    await cp(plugins, join(disk, plugins), { recursive: true, force: false });
   await mountDisk(lab, host, join(disk, "var/lib"));
   await writeHostsFile(lab, host);
   // The machine's name servers are unreachable from the host, so queries to them would only time out.
