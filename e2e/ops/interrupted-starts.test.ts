@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
@@ -15,7 +15,7 @@ import { bundlesIn, findShims, isAlive, killShims } from "#node/kubelet/containe
 import { UnconfirmedStarts } from "#node/kubelet/cri/unconfirmed-starts.ts";
 import { undoInterruptedStarts } from "#node/kubelet/cri/interrupted-starts.ts";
 import type { ContainerConfig } from "#node/kubelet/cri/messages.ts";
-import { netnsDirectoryOf } from "#node/kubelet/containerd/config.ts";
+import { removeWithMounts } from "#node/volumes/mounts.ts";
 import { OrphanSweeper } from "#node/kubelet/containerd/sweeper.ts";
 import { RuntimeCache } from "#node/kubelet/cri/runtime-cache.ts";
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
@@ -137,31 +137,41 @@ describe("interrupted starts", { skip: missingContainers }, () => {
 
   test("in a shared directory, only the network namespaces that the runtime leaked are removed", async (t) => {
     const own = join(dir, "sharing");
-    const shared = { dir: own, sandboxImage: "", cniConfDir: "", sharesNetworkNamespaces: true };
-    assert.equal(netnsDirectoryOf(shared), "/run/netns");
     const networks = join(own, "netns");
+    let isSwept = false;
     const none = () => Promise.resolve([]);
     const sweeper = new OrphanSweeper({
       dir: own,
       socket: join(own, "containerd.sock"),
-      netnsDir: networks,
+      sharedNetnsDir: networks,
       runtime: {
         listSandboxes: none,
         listContainers: none,
         containerSnapshots: none,
-        triggerGarbageCollection: async () => join(own, "collected"),
+        async triggerGarbageCollection() {
+          isSwept = true;
+          return join(own, "collected");
+        },
       } as unknown as RuntimeClient,
       clock: { ...systemClock, setTimer: (_, run) => systemClock.setTimer(0, run) },
       logger: quiet,
     });
     t.after(() => sweeper.close());
     mkdirSync(networks, { recursive: true });
-    for (const name of ["blue", "cni-lost"]) writeFileSync(join(networks, name), "");
+    const [lost, podman, young] = [`cni-${randomUUID()}`, `cni-${randomUUID()}`, `cni-${randomUUID()}`];
+    const create = async (name: string, ...command: string[]): Promise<void> => {
+      writeFileSync(join(networks, name), "");
+      await must("unshare", [`--net=${join(networks, name)}`, ...command]);
+      t.after(() => removeWithMounts(join(networks, name)));
+    };
+    for (const name of ["blue", "cni-blue", lost]) await create(name, "true");
+    await create(podman, "ip", "link", "set", "lo", "up");
+    writeFileSync(join(own, "containerd.pid"), "");
     sweeper.recordRestart();
-    writeFileSync(join(networks, "cni-young"), "");
+    await create(young, "true");
     sweeper.sweepSoon();
-    await until(() => !readdirSync(networks).includes("cni-lost"), "the sweep");
-    assert.deepEqual(readdirSync(networks), ["blue", "cni-young"]);
+    await until(() => isSwept, "the sweep");
+    assert.deepEqual(new Set(readdirSync(networks)), new Set(["blue", "cni-blue", podman, young]));
   });
 
   /**

@@ -90,11 +90,6 @@ export async function containerdSetup(
   };
 }
 
-/** Returns the directory in which containerd mounts pod network namespaces. */
-export function netnsDirectoryOf({ dir, sharesNetworkNamespaces }: ContainerdSettings): string {
-  return sharesNetworkNamespaces ? "/run/netns" : join(dir, "state", "io.containerd.grpc.v1.cri", "netns");
-}
-
 /** Renders config.toml. */
 function containerdConfig(
   options: ContainerdSettings,

@@ -14,7 +14,7 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { recordChoice } from "./choice.ts";
 import type { ContainerdChoice } from "./choice.ts";
 import type { ContainerdSettings } from "./config.ts";
-import { containerdSetup, netnsDirectoryOf } from "./config.ts";
+import { containerdSetup } from "./config.ts";
 import { findDaemon, findShims, isAlive, stopDaemon } from "./processes.ts";
 import { removePartialCopies } from "./snapshotter.ts";
 import { OrphanSweeper } from "./sweeper.ts";
@@ -83,7 +83,7 @@ class Supervisor implements Containerd {
     this.#sweeper = new OrphanSweeper({
       dir: options.dir,
       socket: this.socket,
-      netnsDir: netnsDirectoryOf(options),
+      sharedNetnsDir: options.sharesNetworkNamespaces ? "/run/netns" : undefined,
       runtime: this.#runtime,
       clock: this.#clock,
       logger: options.logger,

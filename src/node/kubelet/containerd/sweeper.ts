@@ -8,12 +8,13 @@
  */
 import { existsSync, readdirSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { commandLineOf, sendSignal } from "#lib/host/processes.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
+import { execute } from "#lib/host/subprocess.ts";
 import { removeWithMounts } from "#node/volumes/mounts.ts";
-import { bundlesIn, deleteContainer, findShims, networkNamespacesInUse } from "./processes.ts";
+import { bundlesIn, deleteContainer, findDaemon, findShims, networkNamespacesInUse } from "./processes.ts";
 import { formatGrpcError } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 
@@ -21,8 +22,8 @@ export interface SweeperOptions {
   /** containerd's directory. */
   dir: string;
   socket: string;
-  /** The directory of pod network namespaces. It may also contain differently named namespaces of other software. */
-  netnsDir: string;
+  /** Set if containerd mounts pod network namespaces next to those of other software. */
+  sharedNetnsDir?: string | undefined;
   runtime: RuntimeClient;
   clock: Clock;
   logger: Logger;
@@ -49,10 +50,13 @@ export class OrphanSweeper {
 
   /** Must be called just before containerd or the kubelet starts again. */
   recordRestart(): void {
-    const { netnsDir, clock } = this.#options;
-    const names = existsSync(netnsDir) ? readdirSync(netnsDir) : [];
+    const { dir, sharedNetnsDir, clock } = this.#options;
     this.#restartedAtMs = clock.nowMs();
-    this.#oldNetnsPaths = names.filter((name) => name.startsWith("cni-")).map((name) => join(netnsDir, name));
+    // Pods from before a change of the layout still have their namespaces in the private directory.
+    this.#oldNetnsPaths = pathsIn(join(dir, "state", "io.containerd.grpc.v1.cri", "netns"), /^cni-/);
+    const hasExited = existsSync(join(dir, "containerd.pid")) && findDaemon(dir) === undefined;
+    if (sharedNetnsDir !== undefined && hasExited)
+      this.#oldNetnsPaths.push(...pathsIn(sharedNetnsDir, /^cni-[\da-f-]{36}$/));
   }
 
   sweepSoon(): void {
@@ -133,6 +137,7 @@ export class OrphanSweeper {
     for (const path of paths) {
       const found = await stat(path).catch(ignoreErrorCodes("ENOENT"));
       if (found === undefined || inUse.has(found.ino)) continue;
+      if (dirname(path) === this.#options.sharedNetnsDir && !(await isUnconfigured(path))) continue;
       await removeWithMounts(path);
     }
     if (this.#oldNetnsPaths === paths) this.#oldNetnsPaths = [];
@@ -161,6 +166,22 @@ export class OrphanSweeper {
       });
     });
   }
+}
+
+function pathsIn(directory: string, pattern: RegExp): string[] {
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  return names.filter((name) => pattern.test(name)).map((name) => join(directory, name));
+}
+
+/**
+ * Podman and other containerds give their namespaces the same kind of name. containerd records a namespace before it
+ * runs the CNI plugins, so a leaked one differs from theirs in that not even its loopback device is up.
+ */
+async function isUnconfigured(path: string): Promise<boolean> {
+  const isMounted = (await stat(path)).dev !== (await stat(dirname(path))).dev;
+  if (!isMounted) return true;
+  const { exitCode, stdout } = await execute("nsenter", [`--net=${path}`, "ip", "link", "show", "up"]);
+  return exitCode === 0 && stdout === "";
 }
 
 /** Returns the shim's sandbox ID, or undefined if the shim is not in CRI's containerd namespace. */
