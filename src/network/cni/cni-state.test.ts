@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { removeTornFiles } from "./cni-state.ts";
+import { readAttachment, removeAttachments, removeTornFiles } from "./cni-state.ts";
 
 test("results and leases that lost their content in a power cut are removed, and nothing else", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "trivet-cni-"));
@@ -24,4 +24,19 @@ test("results and leases that lost their content in a power cut are removed, and
     Object.keys(files).filter((path) => existsSync(join(root, path))),
     Object.keys(kept),
   );
+});
+
+test("a result under another network's name is Trivet's only if it has the pod bridge", async (t) => {
+  const results = mkdtempSync(join(tmpdir(), "trivet-cni-"));
+  t.after(() => rmSync(results, { recursive: true }));
+  const [own, foreign] = ["a".repeat(64), "b".repeat(64)];
+  const resultOn = (name: string): object => ({
+    result: { interfaces: [{ name }, { name: "eth0", sandbox: `/var/run/netns/cni-${name}` }] },
+  });
+  writeFileSync(join(results, `multus-cni-network-${own}-eth0`), JSON.stringify(resultOn("trivet0")));
+  writeFileSync(join(results, `podman-${foreign}-eth0`), JSON.stringify(resultOn("podman0")));
+  assert.deepEqual(await readAttachment(own, results), resultOn("trivet0"));
+  assert.equal(await readAttachment(foreign, results), undefined);
+  assert.deepEqual(await removeAttachments(results), ["/var/run/netns/cni-trivet0"]);
+  assert.deepEqual(readdirSync(results), [`podman-${foreign}-eth0`]);
 });

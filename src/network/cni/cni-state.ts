@@ -1,11 +1,12 @@
 /** Reads and cleans up the CNI state files of this node's pods: address leases and cached results. */
 import { readFile, readdir, rm } from "node:fs/promises";
 import { isIP } from "node:net";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import * as v from "valibot";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
-import { parseJson } from "#lib/base/validate.ts";
+import { parseJson, tryParseJson } from "#lib/base/validate.ts";
+import { overlay } from "#network/overlay/compile-overlay.ts";
 
 import { networkName } from "./cni-config.ts";
 
@@ -51,21 +52,39 @@ export async function readLeases(
   return leases;
 }
 
-/** Returns undefined until the sandbox's network is set up. */
-export async function readAttachment(sandboxId: string): Promise<Attachment | undefined> {
-  const path = join(resultsDirectory, `${networkName}-${sandboxId}-eth0`);
+/** Returns undefined until the sandbox's network is set up, and for a sandbox on another network. */
+export async function readAttachment(
+  sandboxId: string,
+  results = resultsDirectory,
+): Promise<Attachment | undefined> {
+  const path = join(results, `${networkName}-${sandboxId}-eth0`);
   const text = await readFile(path, "utf8").catch(ignoreMissing);
-  return text ? parseJson(attachmentSchema, text, path) : undefined;
+  if (text) return parseJson(attachmentSchema, text, path);
+  // With a plugin such as Multus in front, the result has the name of that plugin's network.
+  const [other] = await pathsIn(results, (name) => name.endsWith(`-${sandboxId}-eth0`));
+  return other === undefined ? undefined : readIfOnPodBridge(other);
 }
 
-/** Removes the cached results of all Trivet sandboxes on this host. Killed sandboxes leave them behind. */
-export async function removeAttachments(): Promise<void> {
-  const ownResultPattern = new RegExp(`^${networkName}-[0-9a-f]{64}-eth0$`);
-  for (const name of (await readdir(resultsDirectory).catch(ignoreMissing)) ?? []) {
-    if (!ownResultPattern.test(name)) continue;
-    for (const each of [`cni-loopback-${name.split("-").at(-2)}-lo`, name])
-      await rm(join(resultsDirectory, each), { force: true });
+/**
+ * Removes the cached results of all Trivet sandboxes on this host. Killed sandboxes leave them behind. Resolves with
+ * the paths of their network namespaces in /run/netns.
+ */
+export async function removeAttachments(results = resultsDirectory): Promise<string[]> {
+  const namespaces: string[] = [];
+  for (const path of await pathsIn(results, (name) => /-[0-9a-f]{64}-eth0$/.test(name))) {
+    const sandboxId = path.split("-").at(-2)!;
+    const attachment = await readIfOnPodBridge(path);
+    if (!attachment && basename(path) !== `${networkName}-${sandboxId}-eth0`) continue;
+    for (const { sandbox = "" } of attachment?.result.interfaces ?? [])
+      if (/^(\/var)?\/run\/netns\/cni-[\w-]+$/.test(sandbox)) namespaces.push(sandbox);
+    for (const each of [join(results, `cni-loopback-${sandboxId}-lo`), path]) await rm(each, { force: true });
   }
+  return namespaces;
+}
+
+async function readIfOnPodBridge(path: string): Promise<Attachment | undefined> {
+  const attachment = tryParseJson(attachmentSchema, (await readFile(path).catch(ignoreMissing)) ?? "");
+  return attachment?.result.interfaces?.some(({ name }) => name === overlay.bridge) ? attachment : undefined;
 }
 
 /**
