@@ -460,7 +460,7 @@ async function callPlugins(command: "ADD" | "DEL", name: string, host: string, h
   const runtimeConfig = {
     portMappings: hostPort ? [{ hostPort, containerPort: 8080, protocol: "udp" }] : [],
   };
-  const text = await lab.mustRun(host, ["cat", "/etc/cni/net.d/10-trivet.conflist"]);
+  const text = await lab.mustRun(host, ["cat", "/var/lib/trivet/cni/net.d/10-trivet.conflist"]);
   const list = JSON.parse(text) as { cniVersion: string; name: string; plugins: object[] };
   let prevResult: { ips: { address: string }[] } | undefined;
   for (const plugin of command === "ADD" ? list.plugins : list.plugins.toReversed()) {

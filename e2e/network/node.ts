@@ -9,6 +9,8 @@ import { createFakeApi } from "#kube/client/fake-api.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
+import { nodePaths } from "#cluster/state/paths.ts";
+import { prepareCni } from "#network/cni/node-cni.ts";
 import { removeNetwork, startNetwork } from "#network/manager/start.ts";
 import { startDns } from "#network/dns/start.ts";
 
@@ -40,6 +42,14 @@ load();
 
 const client = createClient({ transport: api.handler, userAgent: "e2e" });
 const reachability = new ReachabilityTracker(systemClock, logger);
+const cni = await prepareCni({
+  paths: nodePaths(dataDir),
+  layout: "private",
+  isExternal: false,
+  findOtherKubelet: () => undefined,
+  clock: systemClock,
+  logger,
+});
 const network = await startNetwork({
   client,
   nodeName,
@@ -50,7 +60,7 @@ const network = await startNetwork({
   servedPorts: [10_250],
   localhostNodePorts: nodeName === "n2",
   machines: reachability,
-  cniConfDir: "/etc/cni/net.d",
+  configureCni: cni.configure,
   cniDataDir: "/var/lib/trivet/cni/data",
   clock: systemClock,
   logger,

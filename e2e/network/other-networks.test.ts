@@ -1,6 +1,6 @@
 /**
  * Tests `cni: none` and `service-proxy: none` with fake plugins that have the host requirements of Calico, Flannel and
- * Cilium.
+ * Cilium, and the built-in network next to their files.
  */
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
@@ -33,8 +33,8 @@ describe("third-party network plugins", { skip }, () => {
   async function up(...flags: string[]): Promise<{ kubectl: Kubectl; output: string }> {
     await TestLab.down();
     lab = await createLab({ nodes: 1 });
-    // A lab host shares /opt and /lib with the real host, and missing hostPaths would be created there.
-    await shell(`mkdir -p /opt; mount -t tmpfs tmpfs /opt; mkdir /run/changes /run/work
+    // A lab host shares /lib with the real host, and missing hostPaths would be created there.
+    await shell(`mkdir /run/changes /run/work
       test -d /lib/modules || mount -t overlay -o lowerdir=/lib,upperdir=/run/changes,workdir=/run/work overlay /lib`);
     const { code, stdout, stderr } = await lab.run("n1", [launcher, "up", ...flags], options);
     assert.equal(code, 0, stderr);
@@ -88,6 +88,38 @@ describe("third-party network plugins", { skip }, () => {
     await lab.mustRun("n1", [launcher, "reset", "--yes"], options);
     assert.equal(await shell("ls /opt/cni/bin; ls /run/netns"), "calico\n");
     assert.doesNotMatch(await shell("ip addr; nft list tables"), /10\.43\.0\.10|trivet/);
+  });
+
+  test("the built-in network moves in next to leftovers, with its pods and a chained plugin", async () => {
+    const { kubectl } = await up("--host-layout", "private");
+    const start = async (name: string): Promise<void> => {
+      await kubectl.apply(webPod(name, "n1"));
+      await kubectl.ok(["wait", "--for=condition=Ready", `pod/${name}`, "--timeout=180s"]);
+    };
+    await start("old");
+    const tuning = JSON.stringify({ type: "tuning", sysctl: { "net.core.somaxconn": "777" } });
+    const leftover = JSON.stringify({ cniVersion: "0.3.1", name: "left", plugins: [{ type: "absent" }] });
+    await shell(`sed -i 's/^  ]/,${tuning}]/' /var/lib/trivet/cni/net.d/*
+      mkdir /etc/cni/net.d; install -D /bin/false /opt/cni/bin/bridge
+      for name in 05-cilium 10-flannel; do echo '${leftover}' > /etc/cni/net.d/$name.conflist; done`);
+    const listFiles = (): Promise<string> => shell("find /etc/cni /opt/cni -type f | sort | xargs cksum");
+    const before = await listFiles();
+
+    await lab.mustRun("n1", [launcher, "up", "--host-layout", "standard", "--mtu", "1400"], options);
+    await start("new");
+    const read = ["exec", "new", "--", "cat", "/proc/sys/net/core/somaxconn", "/sys/class/net/eth0/mtu"];
+    assert.equal(await kubectl.ok(read), "777\n1350\n");
+    assert.match(await shell("ls /run/netns"), /^cni-\S+\n$/);
+    // This mounts /run/netns onto itself, above the pod's namespace.
+    await shell("ip netns add cni-other");
+    await kubectl.ok(["delete", "pod", "old", "new", "--now"]);
+    const remains =
+      "find /run/netns /var/lib/trivet/containerd/state/*cri /var/lib/trivet/cni/data -name 'cni-*' -o -name '10.*'";
+    await waitFor("the teardown", async () => (await shell(remains)) === "/run/netns/cni-other\n");
+
+    await lab.mustRun("n1", [launcher, "reset", "--yes"], options);
+    assert.equal(await listFiles(), before);
+    assert.equal(await shell("ls /run/netns"), "cni-other\n");
   });
 
   async function untilReady(kubectl: Kubectl, plugin: string, pod: string): Promise<void> {

@@ -17,9 +17,10 @@ export interface NodePaths {
   /** The unpacked programs for replicated volumes. */
   replication: string;
   ingress: string;
+  /** A link to /etc/cni/net.d while the built-in network uses the standard CNI paths. */
   cniConf: string;
   cniData: string;
-  /** Tracks the standard CNI plugins that Trivet installed. Exists only with a third-party pod network. */
+  /** Tracks the standard CNI plugins that Trivet installed. Exists while containerd uses the standard CNI paths. */
   lentPlugins: string;
   kubeconfig: string;
   /** Exists while the load balancer has state on this host. */

@@ -51,10 +51,12 @@ export function findWireguardGo(find = findExecutable): string | undefined {
 }
 
 /** Returns the first directory that contains all required CNI plugins. */
-export function findCniPlugins(
-  directories: readonly string[] = [...bundled("cni"), ...cniDirectories],
-): string | undefined {
+export function findCniPlugins(directories: readonly string[] = cniPluginDirectories()): string | undefined {
   return directories.find((directory) => cniPlugins.every((name) => isExecutableFile(join(directory, name))));
+}
+
+export function cniPluginDirectories(): string[] {
+  return [...bundled("cni"), ...cniDirectories];
 }
 
 /** Returns the absolute path with symlinks resolved. The path need not exist. */

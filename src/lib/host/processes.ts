@@ -1,5 +1,5 @@
 /** Inspects and signals processes that are not children of this one, using /proc. A process can exit at any time. */
-import { existsSync, readFileSync, readlinkSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { waitUntil } from "#lib/async/wait.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import { execute } from "./subprocess.ts";
@@ -46,6 +46,19 @@ export function sendSignal(pid: number | undefined, signal: NodeJS.Signals): voi
 /** Polls until `isRunning` returns false. Returns false on timeout. */
 export async function waitForProcessExit(isRunning: () => boolean, timeoutMs: number): Promise<boolean> {
   return (await waitUntil(() => !isRunning(), { timeoutMs, intervalMs: 50 })) ?? false;
+}
+
+/** Checks the mount namespaces of all processes. Removing such a directory would detach the mount, as of a lab host. */
+export function isMountPointAnywhere(path: string): boolean {
+  return readdirSync("/proc")
+    .filter(Number)
+    .some((pid) => {
+      try {
+        return readFileSync(`/proc/${pid}/mounts`, "utf8").includes(` ${path} `);
+      } catch {
+        return false;
+      }
+    });
 }
 
 /** Checks whether systemd is shutting down the host. */

@@ -14,7 +14,6 @@ import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { isStatic } from "#node/kubelet/plan/static-pod.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { verifyNodeByReview } from "#cluster/pki/certificate-review.ts";
-import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { writeSandboxState } from "#cluster/state/sandbox-state.ts";
 import type { SandboxState } from "#cluster/state/sandbox-state.ts";
@@ -44,7 +43,8 @@ import { nodeStorage } from "#storage/local/node/on-demand.ts";
 import { volumeStreams } from "#storage/backup/on-demand.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
-import { installStandardPlugins } from "#network/cni/standard-plugins.ts";
+import { type NodeCni, prepareCni } from "#network/cni/node-cni.ts";
+import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { movableDns } from "#network/dns/movable.ts";
 import type { MovableDns } from "#network/dns/movable.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
@@ -92,6 +92,7 @@ type PodNetwork = Pick<Network, "protect" | "setExtraPorts" | "close"> & { ready
 
 interface ComponentContext extends NodeComponentsOptions {
   paths: NodePaths;
+  cni: NodeCni;
   containerd: Containerd;
   client: ApiClient;
   dnsServiceIP: string;
@@ -103,14 +104,18 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const { identity, system, lifecycle, logger } = options;
   const { settings } = identity;
   const paths = nodePaths(options.dataDir);
-  if (settings.cni === "none") installStandardPlugins(paths.lentPlugins);
+  const cniOptions = { paths, layout: readHostLayout(paths.dataDir), isExternal: settings.cni === "none" };
+  const cni = lifecycle.add(
+    "CNI",
+    await prepareCni({ ...cniOptions, findOtherKubelet, clock: systemClock, logger }),
+  );
   await applyHostSettings(logger);
   const containerd = lifecycle.add("containerd supervisor", await startContainerRuntime(paths, logger));
   await prepareImages(containerd, paths, logger);
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
   const client = createComponentClient(system.transport, system.program, metrics.proxy);
   const dnsServiceIP = nthAddressInCidr(settings.serviceCidr, dnsServiceIndex);
-  const node: ComponentContext = { ...options, paths, containerd, client, dnsServiceIP, metrics };
+  const node: ComponentContext = { ...options, paths, cni, containerd, client, dnsServiceIP, metrics };
 
   // Components stop in reverse order of registration. The networking components start after the kubelet, because they
   // use its Service watch. Their group is registered first, so that they also stop after it.
@@ -126,8 +131,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   const network = networking.add("pod network", await networkStarted.promise);
   if (settings.cni === "none") dns.moveTo(dnsServiceIP);
   network.ready.then(
-    // A third-party CNI plugin may not be installed yet, and may reject a sandbox that has no Pod.
-    () => kubelet.sandboxProbe.start({ hostNetwork: settings.cni === "none" }),
+    () => kubelet.sandboxProbe.start(),
     (error: unknown) => kubelet.sandboxProbe.reportNetworkFailure(String(error)),
   );
   const podNode = { ...node, transport: system.transport, services: kubelet.services, network };
@@ -205,6 +209,7 @@ function startKubelet(
     },
     onAnnotations: node.onAnnotations,
     clusterDns: [dnsServiceIP],
+    cni: node.cni,
     async onSandbox(pod, sandboxId, ips) {
       if (!pod.spec.hostNetwork) await (await network).protect(pod, { ips, isStatic: isStatic(pod) });
       await limitBandwidth(pod.metadata.annotations ?? {}, sandboxId);
@@ -214,7 +219,7 @@ function startKubelet(
     fencing: node.fencing,
     settingsFile: readNodeSettings(paths.dataDir)["kubelet-config"],
     shutdown: {
-      prepare: node.beforeShutdown,
+      prepare: () => node.cni.close().then(node.beforeShutdown),
       systemd: unit ? { unit, restart: () => process.kill(process.pid, "SIGTERM") } : undefined,
     },
     staticLabels: node.labels,
@@ -287,7 +292,7 @@ async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: Mova
     onRepeatedFailure: (message) => kubelet.sandboxProbe.reportNetworkFailure(message),
     stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
     machines: node.machines,
-    cniConfDir: paths.cniConf,
+    configureCni: node.cni.configure,
     cniDataDir: paths.cniData,
     clock: systemClock,
     logger,

@@ -77,7 +77,7 @@ const alternatives: ReadonlyMap<string, string> = new Map([
   ],
   ["minio", chart("operator", "operator.min.io", "minio-operator")],
   ["rook-ceph", chart("rook-ceph", "charts.rook.io/release", "rook-ceph")],
-  ...each("cilium kube-ovn multus", `create the cluster with "trivet up --cni none", then ${anyChart}`),
+  ...each("cilium kube-ovn", `create the cluster with "trivet up --cni none", then ${anyChart}`),
   ...each(
     "gpu nvidia",
     `add NVIDIA's runtime with "trivet up --runtimes", then ${chart("nvidia-device-plugin", "nvidia.github.io/k8s-device-plugin", "nvidia")}`,
@@ -89,7 +89,7 @@ const alternatives: ReadonlyMap<string, string> = new Map([
   ),
   ...each(
     `ambassador argocd cloudnative-pg dashboard-ingress easyhaproxy falco fluentd gopaddle inaccel istio jaeger keda
-    knative kubearmor kubeflow linkerd mayastor microcks nfs ngrok openebs openfaas osm-edge parking portainer shifu
+    knative kubearmor kubeflow linkerd mayastor microcks multus nfs ngrok openebs openfaas osm-edge parking portainer shifu
     sriov-device-plugin stunner traefik trivy`,
     anyChart,
   ),

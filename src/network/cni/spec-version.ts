@@ -7,6 +7,7 @@ import { hostRunner } from "#network/kernel/tools.ts";
 
 /** Releases up to 0.3.0 can restore a pod's host ports only from a result in this version. */
 const preferred = "1.0.0";
+export const oldestSpecVersion = "0.4.0";
 const replySchema = v.object({ supportedVersions: v.array(v.string()) });
 /** By directory. An entry stays valid, because updated plugins keep the older versions. */
 const chosen = new Map<string, string>();
@@ -14,10 +15,14 @@ const chosen = new Map<string, string>();
 export async function specVersion(pluginDir: string | undefined = findCniPlugins()): Promise<string> {
   if (pluginDir === undefined) return preferred;
   if (!chosen.has(pluginDir)) {
-    const plugin = join(pluginDir, "bridge");
-    const reply = await hostRunner(plugin, [], { env: { CNI_COMMAND: "VERSION" } });
-    const { supportedVersions } = parseJson(replySchema, reply, `the output of ${plugin}`);
-    chosen.set(pluginDir, supportedVersions.includes(preferred) ? preferred : "0.4.0");
+    const supported = await supportedVersions(join(pluginDir, "bridge"));
+    chosen.set(pluginDir, supported.includes(preferred) ? preferred : oldestSpecVersion);
   }
   return chosen.get(pluginDir)!;
+}
+
+/** Oldest first. */
+export async function supportedVersions(plugin: string): Promise<string[]> {
+  const reply = await hostRunner(plugin, [], { env: { CNI_COMMAND: "VERSION" } });
+  return parseJson(replySchema, reply, `the output of ${plugin}`).supportedVersions;
 }

@@ -16,7 +16,7 @@ import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { familiesIn, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
 import { AddedServiceCidrs } from "#network/proxy/added-service-cidrs.ts";
-import { writeCniConfig } from "#network/cni/cni-config.ts";
+import type { CniSettings } from "#network/cni/cni-config.ts";
 import { readLeases } from "#network/cni/cni-state.ts";
 import { attemptAll, hostRunner } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
@@ -85,7 +85,8 @@ export interface NetworkOptions {
   relayDevice?: string | undefined;
   /** Records which other nodes respond to this node's pings. */
   machines: ReachabilityTracker;
-  cniConfDir: string;
+  /** Writes the CNI configuration. */
+  configureCni: (settings: CniSettings) => Promise<void>;
   /** The directory in which host-local records allocated addresses. */
   cniDataDir: string;
   clock: Clock;
@@ -286,9 +287,9 @@ class NetworkManager implements Network {
   }
 
   async #enablePodNetwork({ blocks }: Overlay, mtu: number): Promise<void> {
-    const { node, cniConfDir, cniDataDir } = this.#context;
+    const { node, configureCni, cniDataDir } = this.#context;
     if (node.localhostNodePorts) setRouteLocalnet(true);
-    await writeCniConfig(cniConfDir, { blocks, mtu, dataDir: cniDataDir });
+    await configureCni({ blocks, mtu, dataDir: cniDataDir });
     if (equalJson(this.#blocks, blocks)) return;
     this.#blocks = blocks;
     const network = { podCIDR: blocks[0]!.podCIDR, gatewayIP: blocks[0]!.gatewayIP, mtu };

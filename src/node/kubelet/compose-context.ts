@@ -117,6 +117,7 @@ export function composeContext(core: AgentCore, options: AgentOptions, owner: Co
     startLimit: new Semaphore(4),
     fencing: options.fencing,
     rediscoverRuntimes: options.rediscoverRuntimes,
+    cni: options.cni,
     onSandbox: options.onSandbox,
     onSandboxFailure: owner.onSandboxFailure,
     hugePages: machine.hugePages,

@@ -53,6 +53,7 @@ export interface AgentContext {
   cgroups: Cgroups;
   paths: AgentPaths;
   clusterDns: ClusterDns;
+  cni?: CniState | undefined;
   /** Called after the pod's network is set up and before its first container starts. A rejection blocks the start. */
   onSandbox?: ((pod: Pod, sandboxId: string, ips: readonly string[]) => Promise<void>) | undefined;
   /** Called when the runtime has failed to create a pod's sandbox. */
@@ -66,4 +67,13 @@ export interface AgentContext {
   servicesSynced(): boolean;
   /** Limits how many sandboxes and containers are started concurrently. */
   startLimit: Semaphore;
+}
+
+/** What the node knows about its CNI configuration beyond the runtime, which accepts any network that it finds. */
+export interface CniState {
+  isConfigured(): boolean;
+  /** True if a plugin other than the built-in network's handles sandboxes. */
+  hasOtherPlugins(): boolean;
+  /** Called before each new sandbox, without a spec for the test sandbox. Rejects if the sandbox must wait. */
+  prepareSandbox(spec?: Pod["spec"]): Promise<void>;
 }

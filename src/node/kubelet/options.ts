@@ -51,6 +51,7 @@ export interface AgentOptions extends PullOptions {
   /** Called with the annotations of each version of the Node. */
   onAnnotations?: ((annotations: Readonly<Record<string, string>>) => void) | undefined;
   onSandbox?: AgentContext["onSandbox"];
+  cni?: AgentContext["cni"];
   /** Receives each result of the sandbox probe: why no pod can start, or undefined. */
   onSandboxProbe?: (problem: string | undefined) => void;
   clusterDomain: string;

@@ -19,11 +19,11 @@ import { runBestEffort } from "#lib/async/progress.ts";
 import { removeKubeletSockets } from "#node/resource-managers/sockets.ts";
 import { sharesNamespace } from "#lib/host/processes.ts";
 import { removeAttachments } from "#network/cni/cni-state.ts";
-import { removeStandardPlugins } from "#network/cni/standard-plugins.ts";
+import { releaseStandardDirectories } from "#network/cni/standard-directories.ts";
 import { removeLoopbackServiceIPs } from "#network/manager/external-cni.ts";
 import { removeNetwork } from "#network/manager/start.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
-import { unmountBelow } from "#node/volumes/mounts.ts";
+import { removeWithMounts, unmountBelow } from "#node/volumes/mounts.ts";
 import { removePluginSockets, cleanUpVolumes } from "#node/volumes/cleanup.ts";
 import { keyPath } from "#network/wireguard/keys.ts";
 import { removeMesh } from "#network/wireguard/mesh.ts";
@@ -65,12 +65,11 @@ export async function cleanUp(
       await runBestEffort("releasing load balancer addresses", report, removeBalancer);
       if (hasWireGuard) await runBestEffort("removing the WireGuard interface", report, removeMesh);
       if (existsSync(paths.lentPlugins))
-        await runBestEffort("removing CNI plugins", report, () =>
-          removeLoopbackServiceIPs().then(() => removeStandardPlugins(paths.lentPlugins)),
-        );
+        await runBestEffort("removing the DNS address", report, removeLoopbackServiceIPs);
       await runBestEffort("removing the network", report, () => removeNetwork());
     } else report(`keeping network interfaces and rules for the node in ${other}`);
   }
+  await runBestEffort("removing CNI files", report, () => releaseStandardDirectories(paths));
   if (existsSync(paths.agent)) await runBestEffort("removing cgroups", report, () => removeCgroups(uids));
   await runBestEffort("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
   const layout = new VolumeLayout(hostKubeletDir, paths.agent);
@@ -88,7 +87,7 @@ export async function cleanUp(
 }
 
 async function removeSharedDirectories(): Promise<void> {
-  await removeAttachments();
+  for (const namespace of await removeAttachments()) await removeWithMounts(namespace);
   await removeKubeletSockets(hostKubeletDir);
   removeCpuManagerState(hostKubeletDir);
   for (const path of sharedDirectories)

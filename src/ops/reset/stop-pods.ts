@@ -101,10 +101,7 @@ function bundlesOf({ containerd }: NodePaths): string[] {
   return existsSync(directory) ? readdirSync(directory).map((id) => join(directory, id)) : [];
 }
 
-/**
- * Returns the sandbox's network namespace if it is in the shared /run/netns, which is the case with an external CNI
- * plugin.
- */
+/** Returns the sandbox's network namespace if it is in the shared /run/netns. */
 function sharedNetworkOf(bundle: string): string | undefined {
   const specification = readIfExists(join(bundle, "config.json")) ?? "";
   return /"type":"network","path":"(?:\/var)?(\/run\/netns\/cni-[\w-]+)"/.exec(specification)?.[1];

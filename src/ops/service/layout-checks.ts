@@ -6,11 +6,13 @@ import { findOtherKubelet } from "#node/kubelet/other-kubelet.ts";
 import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { warning } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
+import { cniLayoutProblems } from "./cni-checks.ts";
 
 /** The node claims its paths when it starts, so call this afterwards. */
 export async function layoutProblems(dataDir: string): Promise<(Problem | Note)[]> {
-  if (readHostLayout(dataDir) === "private" || readIdentity(dataDir)?.role === "witness") return [];
-  return [...kubeletDirectoryProblems()];
+  if (readIdentity(dataDir)?.role === "witness") return [];
+  if (readHostLayout(dataDir) === "private") return cniLayoutProblems(dataDir);
+  return [...kubeletDirectoryProblems(), ...cniLayoutProblems(dataDir)];
 }
 
 function* kubeletDirectoryProblems(): Generator<Problem | Note> {

@@ -5,6 +5,7 @@ import type { NodePorts } from "#cluster/state/identity.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { checkPki } from "#cluster/pki/pki.ts";
 import { ensureOwnRelease } from "#release/release-store.ts";
+import { outdatedCniPackages } from "#ops/service/cni-checks.ts";
 import { watchForFailedStart } from "#ops/service/failed-start.ts";
 import type { Account } from "#ops/admin-client/home-files.ts";
 import { ownAccount } from "#ops/admin-client/home-files.ts";
@@ -63,7 +64,7 @@ export async function prepareHost(context: OperationContext, dataDir: string, cn
   requireDisk(dataDir);
   reportProblems(context, dataDir, await platformProblems(dataDir, { cni }));
   await context.progress.step("containerd, runc, CNI plugins, nftables", async (report) => {
-    const missing = missingPackages();
+    const missing = [...missingPackages(), ...(await outdatedCniPackages())];
     if (missing.length === 0) return "already installed";
     report(`installing ${missing.join(", ")} with apt-get`);
     await installPackages(missing, report);

@@ -13,7 +13,7 @@ import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { runtimeProblem } from "../plan/node-status.ts";
 import type { Pod } from "../types.ts";
 
-type ProbeContext = Pick<AgentContext, "cgroups" | "clock" | "logger" | "runtime">;
+type ProbeContext = Pick<AgentContext, "cgroups" | "clock" | "cni" | "logger" | "runtime">;
 
 const name = "trivet-sandbox-probe";
 /** Without a pod's labels, the sandbox is invisible to the pod workers. */
@@ -28,7 +28,7 @@ export class SandboxProbe {
   readonly #context: ProbeContext;
   readonly #onResult: (problem: string | undefined) => void;
   readonly #closed = new AbortController();
-  #pod: Pod | undefined;
+  #isStarted = false;
   #problem: string | undefined;
   #running: Promise<void> | undefined;
   #nextRecheckMs = -Infinity;
@@ -45,24 +45,21 @@ export class SandboxProbe {
 
   /** Records why the pod network is not being set up. Has no effect after `start`. */
   reportNetworkFailure(message: string): void {
-    if (this.#pod === undefined) this.#report(message);
+    if (!this.#isStarted) this.#report(message);
   }
 
   /** Call this once the pod network is set up. */
-  start({ hostNetwork }: { hostNetwork: boolean }): void {
-    this.#pod = {
-      metadata: { name, namespace: "kube-system", uid: name },
-      spec: { containers: [], hostNetwork },
-    };
-    this.#run(this.#pod);
+  start(): void {
+    this.#isStarted = true;
+    this.#run();
   }
 
   /** Call this when a pod's sandbox has failed, to learn whether the pod or the node is the cause. */
   recheck(): void {
     const nowMs = this.#context.clock.monotonicMs();
-    if (this.#pod === undefined || nowMs < this.#nextRecheckMs) return;
+    if (!this.#isStarted || nowMs < this.#nextRecheckMs) return;
     this.#nextRecheckMs = nowMs + recheckIntervalMs;
-    this.#run(this.#pod);
+    this.#run();
   }
 
   /** The next probe removes a sandbox that an interrupted one has left. */
@@ -71,16 +68,16 @@ export class SandboxProbe {
     if (this.#running) await withTimeout(this.#running, closeTimeoutMs, this.#context.clock);
   }
 
-  #run(pod: Pod): void {
-    this.#running ??= this.#probeUntilSuccess(pod).finally(() => (this.#running = undefined));
+  #run(): void {
+    this.#running ??= this.#probeUntilSuccess().finally(() => (this.#running = undefined));
   }
 
-  async #probeUntilSuccess(pod: Pod): Promise<void> {
+  async #probeUntilSuccess(): Promise<void> {
     const { signal } = this.#closed;
     const { clock } = this.#context;
     for (let failures = 0; !signal.aborted;) {
       try {
-        await this.#probe(pod);
+        await this.#probe();
         return this.#report(undefined);
       } catch (error) {
         // The Ready condition covers a runtime that is down. A single failure may be the result of its restart.
@@ -91,8 +88,14 @@ export class SandboxProbe {
     }
   }
 
-  async #probe(pod: Pod): Promise<void> {
-    const { cgroups, runtime } = this.#context;
+  async #probe(): Promise<void> {
+    const { cgroups, cni, runtime } = this.#context;
+    await cni?.prepareSandbox();
+    const pod: Pod = {
+      metadata: { name, namespace: "kube-system", uid: name },
+      // A third-party CNI plugin may not be installed yet, and may reject a sandbox that has no Pod.
+      spec: { containers: [], hostNetwork: cni?.hasOtherPlugins() ?? false },
+    };
     if ((await this.#cleanUp()) >= leftoversMax && this.#problem !== undefined)
       throw new Error(this.#problem);
     try {

@@ -44,7 +44,7 @@ export async function readNodeStatus(
   };
 }
 
-async function checkRuntime({ runtime, cache }: AgentContext, wasReady: boolean): Promise<Health> {
+async function checkRuntime({ runtime, cache, cni }: AgentContext, wasReady: boolean): Promise<Health> {
   // Strip times from gRPC errors, because each new message would cause another Node update.
   const conditions = await runtime
     .conditions()
@@ -55,7 +55,12 @@ async function checkRuntime({ runtime, cache }: AgentContext, wasReady: boolean)
       ? { problem: undefined }
       : { problem: `container runtime is down: ${conditions}`, isRuntimeDown: true };
   if (!cache.healthy) return { problem: "PLEG is not healthy: pleg was last seen active too long ago" };
-  return { problem: runtimeProblem(conditions) };
+  // A foreign configuration that appears later is renamed before the next pod starts, so the node stays Ready.
+  const isConfigured = wasReady || (cni?.isConfigured() ?? true);
+  return {
+    problem:
+      runtimeProblem(conditions) ?? (isConfigured ? undefined : "the pod network is not configured yet"),
+  };
 }
 
 async function largestImages({ runtime, settings, logger }: AgentContext): Promise<NodeImage[] | undefined> {

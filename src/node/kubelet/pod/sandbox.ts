@@ -1,5 +1,6 @@
 /** Prepares a pod for its containers: sets up its volumes, cgroup, sandbox and /etc/hosts. */
 import { readFile } from "node:fs/promises";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { StartInput } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
@@ -83,8 +84,10 @@ export function podAddresses({ cache, node }: AgentContext, pod: Pod): readonly 
 
 /** Static pods and pods that set `nodeName` can arrive before the node's network is ready. */
 async function requireNetwork(context: AgentContext, pod: Pod): Promise<void> {
-  if (pod.spec.hostNetwork || context.runtime.wasNetworkReady) return;
-  const problem = runtimeProblem(await context.runtime.conditions());
+  const { cni, runtime } = context;
+  let problem = await cni?.prepareSandbox(pod.spec).then(() => undefined, errorMessage);
+  if (!pod.spec.hostNetwork && !runtime.wasNetworkReady)
+    problem ??= runtimeProblem(await runtime.conditions());
   if (problem === undefined) return;
   recordPodEvent(context, pod, "Warning", "NetworkNotReady", `network is not ready: ${problem}`);
   throw new Error(problem);
@@ -160,7 +163,11 @@ async function createSandbox(
       cgroups.create(pod, context.settings.current.podPidsLimit, hasExclusiveCpus ? 0 : cpuPeriodUs),
     );
     await cgroups.limitHugePages(pod, await hugePagesFor(context, pod));
-    return await startLimit.use(() => runtime.runSandbox(config, handler));
+    return await startLimit.use(async () => {
+      // The pod may have waited for its volumes for minutes since the first check.
+      await context.cni?.prepareSandbox(pod.spec);
+      return runtime.runSandbox(config, handler);
+    });
   } catch (error) {
     if (/no runtime for .* is configured/.test(formatGrpcError(error))) await context.rediscoverRuntimes?.();
     else context.onSandboxFailure();
