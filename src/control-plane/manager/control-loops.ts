@@ -45,6 +45,7 @@ import { statefulSetController } from "#control-plane/controllers/workloads/stat
 import { taintEvictionController } from "#control-plane/controllers/nodes/taint-eviction.ts";
 import { ttlAfterFinishedController } from "#control-plane/controllers/workloads/ttl-after-finished.ts";
 import { validatingPolicyStatusController } from "#control-plane/controllers/access/validating-policy-status.ts";
+import { loadBalancerFinalizerController } from "#control-plane/controllers/load-balancer/finalizer.ts";
 import { loadBalancerController } from "#control-plane/controllers/load-balancer/load-balancer.ts";
 import { volumeBinderController } from "#control-plane/controllers/volumes/volume-binder.ts";
 import { volumeExpanderController } from "#control-plane/controllers/volumes/volume-expander.ts";
@@ -117,6 +118,7 @@ export function controllersFor(
     }),
     serviceCidrController,
     loadBalancerController,
+    loadBalancerFinalizerController,
     leaderLeaseController(`${options.nodeName}_${term}`),
   ];
 }

@@ -94,6 +94,11 @@ export const clusterSettings = {
     ),
     default: undefined,
   }),
+  loadBalancerFinalizer: setting<boolean>({
+    key: "load-balancer-finalizer",
+    description: "Keeps a deleted LoadBalancer Service until its addresses are withdrawn",
+    ...onInNewClusters,
+  }),
   cronJobTimeZone: setting<string>({
     key: "cronjob-time-zone",
     description: "The time zone of CronJobs without spec.timeZone",

@@ -1,4 +1,4 @@
-/** Names the ConfigMaps that hold cluster-wide settings. They share one namespace. */
+/** Names the objects that hold cluster-wide settings. They share one namespace. */
 
 export const settingsNamespace = "kube-system";
 export const settingsName = "trivet-settings";
@@ -15,3 +15,6 @@ export const enabledValue = "enabled";
 
 /** On kube-public/cluster-info: the SHA-256 of the kubeconfig that Trivet last wrote there. */
 export const publishedDigestAnnotation = "trivet.dev/published-digest";
+
+/** The Lease that exists from the start of an upgrade or downgrade until it has finished or rolled back. */
+export const upgradeLeaseName = "trivet-upgrade";

@@ -6,6 +6,7 @@ import { hasReason, StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { sleep } from "#lib/async/wait.ts";
 import type { Client } from "#kube/client/types.ts";
+import { settingsNamespace as namespace, upgradeLeaseName as name } from "#kube/contracts/settings.ts";
 import type { Lease } from "#kube/kinds/types/coordination-v1.d.ts";
 import { pollIntervalMs } from "./polling.ts";
 
@@ -21,8 +22,6 @@ export interface UpgradeRecord {
 export type NodesState = "untouched" | "unfinished" | "settled";
 
 const leases = { group: "coordination.k8s.io", version: "v1", plural: "leases" };
-const namespace = "kube-system";
-const name = "trivet-upgrade";
 const prefix = "upgrade.trivet.dev/";
 const leaseDurationMs = 15_000;
 const renewIntervalMs = 2_000;

@@ -19,6 +19,7 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { configMaps, endpointSlices, nodes, pods, services } from "../kubernetes.ts";
 import type { EndpointSlice, Pod, Service } from "../kubernetes.ts";
+import { isFinalizerEnabled } from "./finalizer.ts";
 import { allocateNodeAddresses } from "./node-addresses.ts";
 import { allocatePoolAddresses } from "./pool-addresses.ts";
 import { failedAllocation, requestOf } from "./request.ts";
@@ -49,7 +50,10 @@ export const loadBalancerController: Controller = {
 function* plan(view: View, _key: string, nowMs: number): Plan {
   const isEnabled = isAddonEnabled(view, "loadbalancer");
   const allServices = view.list(services);
-  const managed = new Set(isEnabled ? allServices.filter(isManaged).toSorted(byAge) : []);
+  const live = allServices.filter(
+    ({ metadata }) => !(metadata.deletionTimestamp && isFinalizerEnabled(view)),
+  );
+  const managed = new Set(isEnabled ? live.filter(isManaged).toSorted(byAge) : []);
   const requests = new Map([...managed].map((service) => [service, requestOf(service)]));
   const others = allServices.filter((service) => !managed.has(service));
   const allocations = managed.size === 0 ? undefined : allocateAll(view, [...requests.values()], others);
