@@ -12,8 +12,8 @@ import { WebSocket, WebSocketServer } from "ws";
 import { until } from "#lib/testing/until.test-support.ts";
 import { commandLineOf } from "#lib/host/processes.ts";
 import { issueCertificate } from "#cluster/pki/certificates.ts";
-import { proxyUid } from "#ingress/node/processes.ts";
 import { workerCount } from "#ingress/node/proxy.ts";
+import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { addresses } from "./stage.ts";
 import type { Stage } from "./stage.ts";
 

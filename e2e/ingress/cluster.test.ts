@@ -85,6 +85,21 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
     await waitFor("the client's address", async () => (await forwardedAt(worker.address)) === client);
   });
 
+  await context.test("a NetworkPolicy for ingress-nginx admits the proxy of another node", async () => {
+    const from = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
+    await kubectl.apply({
+      apiVersion: "networking.k8s.io/v1",
+      kind: "NetworkPolicy",
+      metadata: { name: "web" },
+      spec: { podSelector: { matchLabels: { app: "web" } }, ingress: [{ from, ports: [{ port: 8080 }] }] },
+    });
+    for (const { name } of nodes)
+      await waitFor("the rules", async () =>
+        (await lab.do("exec", name, "--", "nft", "list", "ruleset")).includes("dport 8080 snat"),
+      );
+    assert.equal(await forwardedAt(worker.address), client);
+  });
+
   await context.test(
     "a browser is redirected to HTTPS and uses HTTP/2",
     { skip: skipUnlessBrowser },

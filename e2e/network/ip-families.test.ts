@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { demoImageName } from "#node/kubelet/images/images.ts";
 import { joinHostPort, stripBrackets, unmapIpv4 } from "#lib/base/host-port.ts";
+import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
 import { openLab } from "#lab/lab.ts";
@@ -167,6 +168,42 @@ for (const { families, nodes, workers, skip } of clusters)
       await onNode("n2", "ip -6 neigh flush dev trivet0");
       for (const address of web) await expectResponse(() => requestFromPod("client", address, 8080), "web ");
       await lab.kubectl.ok(["delete", "networkpolicy", "web"]);
+    });
+
+    test("a chart's policy admits only the ingress proxy's user, and allows the API as port 6443", async () => {
+      const apiVersion = "networking.k8s.io/v1";
+      const metadata = { name: "chart" };
+      const spec = {
+        podSelector: { matchLabels: { app: "web" } },
+        ingress: [{ from: [{ namespaceSelector: { matchLabels: { name: "ingress-nginx" } } }] }],
+        egress: [{ ports: [{ port: 6443 }] }],
+      };
+      const connect = (target: string) =>
+        `timeout 2 busybox nc ${target} </dev/null && echo open || echo closed`;
+      const expectAs = (uid: number, expected: string) =>
+        web.map((address) =>
+          expectResponse(
+            () => onNode("n1", `setpriv --reuid ${uid} ${connect(`${address} 8080`)}`),
+            expected,
+          ),
+        );
+      await lab.kubectl.apply({ apiVersion, kind: "NetworkPolicy", metadata, spec });
+      await Promise.all(expectAs(0, "closed"));
+      await Promise.all(expectAs(proxyUid, "open"));
+      const responses = await Promise.all([
+        inPod("web", connect("kubernetes.default 443")),
+        inPod("web", connect(`${hostIPs["n1"]![0]} 10250`)),
+        ...hostIPs["n1"]!.map((address) => requestFromOutside(address, nodePort)),
+      ]);
+      assert.deepEqual(responses, ["open", "closed", ...families.map(() => "")]);
+      await lab.kubectl.apply({
+        apiVersion,
+        kind: "IngressClass",
+        metadata,
+        spec: { controller: "k8s.io/ingress-nginx" },
+      });
+      await Promise.all(expectAs(proxyUid, "closed"));
+      await lab.kubectl.ok(["delete", "networkpolicy,ingressclass", "chart"]);
     });
 
     test("a selected pod is isolated from its first init container on", async () => {

@@ -30,7 +30,7 @@ const kubeletRules = defaultClusterRoles.find(({ name }) => name === "system:nod
 const trivetRules = [
   ["get,list,watch | core | namespaces,nodes,pods"],
   ["get,list,watch | discovery.k8s.io | endpointslices"],
-  ["get,list,watch | networking.k8s.io | networkpolicies,servicecidrs"],
+  ["get,list,watch | networking.k8s.io | ingressclasses,networkpolicies,servicecidrs"],
   ["create,patch | discovery.k8s.io | endpointslices", "kube-system"],
   [`get,list,watch | core | configmaps | ${catalogueName}`, catalogueNamespace],
   [`get,list,watch | core | configmaps | ${dnsSettingsName},${customDnsName}`, settingsNamespace],

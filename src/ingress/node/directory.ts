@@ -12,10 +12,11 @@ import { parseJson } from "#lib/base/validate.ts";
 import { runSync } from "#lib/host/subprocess.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { readIfExists } from "#lib/host/files.ts";
+import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { lifelineFile, placeholderFile, tableFileOf } from "../config/nginx.ts";
 import type { Table } from "../plan/model.ts";
 import type { Change } from "../table-changes.ts";
-import { prefaceScriptOf, proxyUid } from "./processes.ts";
+import { prefaceScriptOf } from "./processes.ts";
 import { legacyTables, mountSecretFiles, requireSecretFilesInMemory } from "./secret-files.ts";
 
 const logBytesMax = 1 << 20;

@@ -13,9 +13,10 @@ import { startProcess } from "#lib/host/subprocess.ts";
 import { readTail } from "#lib/host/file-tail.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { sendSignal } from "#lib/host/processes.ts";
+import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { controlSocket, lifelineFile } from "../config/nginx.ts";
 import type { ProxyDirectory } from "./directory.ts";
-import { isMaster, findNginxMaster, proxyUid, stopProxy } from "./processes.ts";
+import { isMaster, findNginxMaster, stopProxy } from "./processes.ts";
 import { hostLibraries, layout } from "./installation.ts";
 
 const cwdPrefix = "/proc/self/cwd/";

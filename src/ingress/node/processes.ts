@@ -4,12 +4,10 @@
  */
 import { hash } from "node:crypto";
 import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from "node:fs";
+import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { commandLineOf, sendSignal } from "#lib/host/processes.ts";
 import { unmountSecretFiles } from "./secret-files.ts";
-
-/** Neither adduser nor systemd allocates IDs in this range. The registry uses the adjacent ID. */
-export const proxyUid = 60933;
 
 /**
  * Returns the path of the njs script that detects the HTTP/2 connection preface. It is in /run, because njs opens it by

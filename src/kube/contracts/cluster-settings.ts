@@ -105,6 +105,11 @@ export const clusterSettings = {
     type: textType("a time zone such as Europe/Berlin", isTimeZone),
     default: "UTC",
   }),
+  policyAliases: setting<boolean>({
+    key: "network-policy-aliases",
+    description: "Lets NetworkPolicies select the ingress proxy by labels, and the API server by port 6443",
+    ...onInNewClusters,
+  }),
   nginxRules: setting<boolean>({
     key: "ingress-nginx-rules",
     description: "Applies the rules of ingress-nginx that admit requests which release 0.2.0 rejected",

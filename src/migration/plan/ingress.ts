@@ -1,6 +1,10 @@
 /** Enables Trivet's ingress controller in place of the distribution's, and reports the settings that it lacks. */
 import { className } from "#ingress/names.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { type AliasView, selectsProxy } from "#kube/contracts/policy-aliases.ts";
+import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { defaultIngressClass } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -83,13 +87,34 @@ function checkPolicies(draft: Draft, controllers: readonly KubeObject[]): void {
           draft.source.get("Namespace", undefined, each.metadata.namespace)?.metadata.labels,
         ) && matchesLabelSelector(podSelector ?? {}, templateOf(each)?.metadata?.labels),
     );
+  const aliases = aliasesAfter(draft);
+  const losesProxy = (peers: NetworkPolicyPeer[] = []): boolean =>
+    peers.some(selectsController) && !peers.some((peer) => aliases && selectsProxy(peer, aliases));
   draft.report(
     draft
       .objects<NetworkPolicy>("NetworkPolicy.networking.k8s.io")
-      .filter(({ spec }) => spec?.ingress?.some(({ from }) => from?.some(selectsController))),
+      .filter(({ spec }) => spec?.ingress?.some(({ from }) => losesProxy(from))),
     "These NetworkPolicies admit the pods of the old ingress controller, but Trivet's proxy runs on the nodes.",
     'With several nodes, add a rule as in "Allow the ingress proxy" in the manual.',
   );
+}
+
+/** Describes the cluster after the migration. Returns undefined if its policies cannot select the proxy. */
+function aliasesAfter(draft: Draft): AliasView | undefined {
+  const settings = dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName));
+  if (draft.target.objects.length > 0 && !valueIn(settings, clusterSettings.policyAliases)) return undefined;
+  const all = (type: string): KubeObject[] => [...draft.target.list(type), ...draft.objects(type)];
+  return {
+    namespaceLabels: (name) => all("Namespace").find((each) => nameOf(each) === name)?.metadata.labels,
+    podLabels: (namespace) =>
+      ["Deployment.apps", "DaemonSet.apps", "StatefulSet.apps"]
+        .flatMap(all)
+        .filter(({ metadata }) => metadata.namespace === namespace)
+        .map((each) => templateOf(each)?.metadata?.labels),
+    ingressControllers: all(classType).flatMap(
+      (each) => specOf<{ controller: string }>(each).controller ?? [],
+    ),
+  };
 }
 
 /** These apply to every route without a trace on it, so Trivet's ingress cannot refuse the routes. */

@@ -302,7 +302,11 @@ test("the report names what depended on MicroK8s, without terminal escapes", () 
     }),
     make("GlobalNetworkPolicy.crd.projectcalico.org deny"),
     workload("DaemonSet ingress/nginx-ingress-microk8s-controller"),
-    make("NetworkPolicy a/from-ingress", { spec: { ingress: [{ from: [{ namespaceSelector: {} }] }] } }),
+    make("NetworkPolicy a/from-all", { spec: { ingress: [{ from: [{ namespaceSelector: {} }] }] } }),
+    make("Namespace ingress", {}, { labels: { role: "edge" } }),
+    make("NetworkPolicy a/from-ingress", {
+      spec: { ingress: [{ from: [{ namespaceSelector: { matchLabels: { role: "edge" } } }] }] },
+    }),
     make("ConfigMap ingress/nginx-ingress-tcp-microk8s-conf", { data: { 5432: "a/db:5432" } }),
     make("IngressClass public"),
     make(

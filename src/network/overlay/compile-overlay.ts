@@ -5,7 +5,9 @@
  */
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { type IpFamily, familyOf, ipFamilies, filterByFamily } from "#kube/kinds/ip-families.ts";
+import { rangeOf } from "#kube/kinds/ip-ranges.ts";
 import { formatCidr, formatIp, hostBitsOf, parseCidr, parseIp, addressBitLength } from "#kube/kinds/ip.ts";
+import type { Cidr } from "#kube/kinds/ip.ts";
 import type { Node } from "#network/state/objects.ts";
 
 export const overlay = {
@@ -96,6 +98,20 @@ export function peerAddresses(nodes: readonly Node[], self: Pick<OverlaySelf, "n
   return [...new Set(others.flatMap(internalIPsOf))].sort();
 }
 
+/**
+ * Returns the addresses by which NetworkPolicies recognize a node's ingress proxy. They are routed to the node, but no
+ * pod or device has them: the broadcast address of an IPv4 pod CIDR, and the router anycast address of an IPv6 one.
+ */
+export function ingressProxyAddresses(node: Node): string[] {
+  return podCidrsOf(node)
+    .map(rangeOf)
+    .map(({ family, first, last }) => formatIp({ family, value: family === 4 ? last : first }));
+}
+
+function podCidrsOf({ spec }: Node): Cidr[] {
+  return [spec?.podCIDR ?? "", ...(spec?.podCIDRs ?? [])].flatMap((each) => parseCidr(each) ?? []);
+}
+
 function peerOf(node: Node, self: OverlaySelf): Peer | undefined {
   const blocks = blocksOf(node, self);
   const hostIPs = internalIPsOf(node);
@@ -112,8 +128,8 @@ function peerOf(node: Node, self: OverlaySelf): Peer | undefined {
 }
 
 /** Returns an empty list if the node has no pod CIDR of the primary family. */
-function blocksOf({ spec }: Node, { families }: OverlaySelf): PodBlock[] {
-  const cidrs = [spec?.podCIDR ?? "", ...(spec?.podCIDRs ?? [])].flatMap((each) => parseCidr(each) ?? []);
+function blocksOf(node: Node, { families }: OverlaySelf): PodBlock[] {
+  const cidrs = podCidrsOf(node);
   const found = families.map((family) => cidrs.find((block) => `IPv${block.family}` === family));
   if (found[0] === undefined) return [];
   return found.flatMap((block) => {

@@ -14,7 +14,7 @@ import type { Runner } from "#network/kernel/tools.ts";
 import { removeTable, RulesetApplier } from "#network/nftables/ruleset-applier.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
-import type { Node } from "#network/state/objects.ts";
+import { type Node, resources } from "#network/state/objects.ts";
 import { overlay, peerAddresses } from "./compile-overlay.ts";
 
 interface SourceFilterOptions {
@@ -47,7 +47,7 @@ export class SourceFilter {
       client,
       clock,
       logger,
-      resource: { group: "", version: "v1", plural: "configmaps" },
+      resource: resources.configMaps,
       namespace: settingsNamespace,
       fieldSelector: `metadata.name=${settingsName}`,
     });

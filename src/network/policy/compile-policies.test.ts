@@ -112,6 +112,52 @@ test("a policy over budget isolates its pods, and a namespace over budget affect
   assert.deepEqual(many.chains.get("ingress/ops/a")!.rules, ["accept"]);
 });
 
+const aliasTargets = {
+  apiAddresses: ["192.0.2.1"],
+  apiPorts: [16443],
+  proxyAddresses: new Map([1, 2].map((n) => [`n${n}`, [`10.42.${n}.255`]])),
+  ingressControllers: [],
+};
+
+test("the proxy is admitted by the pod's node, and translated by its own only for the admitted pods and ports", () => {
+  const ingress = [{ from: [{ namespaceSelector: {} }], ports: [{ port: 80 }] }, { ports: [{ port: 81 }] }];
+  const compile = (name: string, quarantine?: string) =>
+    compilePolicies(
+      [policy("p", { podSelector: { matchLabels: { app: "web" } }, ingress })],
+      pods,
+      namespaces,
+      { ...node, name, aliasTargets },
+      () => quarantine,
+    );
+  assert.equal(
+    compile("n1").chains.get("ingress/shop/p")!.rules[1],
+    'iifname "trivet-vxlan" ip saddr @ingress-proxies tcp dport 80 accept',
+  );
+  const { chains, collections } = compile("n2");
+  const rules = chains.get("from-ingress-proxy")!.rules.join();
+  const [, targets = ""] = /^ip daddr @(\S+) tcp dport 80 snat to 10\.42\.2\.255$/.exec(rules)!;
+  assert.deepEqual([...collections.get(targets)!.elements.keys()], ["10.42.1.2"]);
+  assert.deepEqual(compile("n2", "rejected").chains.get("from-ingress-proxy")!.rules, []);
+});
+
+test("only TCP port 6443 stands for the API server, and only within the rule's ipBlocks", () => {
+  const apiRules = (port: object, ...to: object[]) =>
+    compilePolicies([policy("p", { egress: [{ to, ports: [port] }] })], pods, namespaces, {
+      ...node,
+      aliasTargets,
+    })
+      .chains.get("egress/shop/p")!
+      .rules.filter((rule) => rule.includes("@api-servers"));
+  assert.deepEqual(apiRules({ port: 6443 }), ["ip daddr . tcp dport @api-servers accept"]);
+  assert.deepEqual(apiRules({ port: 6443 }, { ipBlock: { cidr: "192.0.2.9/32" } }), [
+    "ip daddr 192.0.2.9 ip daddr . tcp dport @api-servers accept",
+  ]);
+  assert.deepEqual(apiRules({ port: 6443 }, { namespaceSelector: {} }), []);
+  assert.deepEqual(apiRules({ port: 6443 }, { ipBlock: { cidr: "::/0" } }), []);
+  for (const port of [{ port: 443 }, { port: 6443, protocol: "UDP" }, { port: 6443, endPort: 7000 }])
+    assert.deepEqual(apiRules(port), []);
+});
+
 function policy(name: string, spec: object): NetworkPolicy {
   return { metadata: { name, namespace: "shop", uid: `uid-${name}` }, spec };
 }

@@ -17,8 +17,9 @@ import { overlay } from "#network/overlay/compile-overlay.ts";
 import { familySyntax, neighbourDiscovery } from "#network/kernel/family-syntax.ts";
 import type { Namespace, NetworkPolicy, Pod } from "#network/state/objects.ts";
 import { oldestFirst } from "#network/state/objects.ts";
+import { type AliasTargets, addAliases, proxyChain } from "./compile-aliases.ts";
 import { PolicyCompiler } from "./policy-rules.ts";
-import type { AddressedPod, Direction, PolicyRules } from "./policy-rules.ts";
+import type { AddressedPod, Direction, PolicyRules, PolicyView } from "./policy-rules.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
 import { errorMessage } from "#lib/base/errors.ts";
@@ -28,6 +29,7 @@ export interface PolicyNode {
   family: IpFamily;
   /** The Service IPs that this node serves directly. */
   ownServiceIPs: readonly string[];
+  aliasTargets?: AliasTargets | undefined;
 }
 
 export function policyTable(family: IpFamily): string {
@@ -48,12 +50,19 @@ export function compilePolicies(
   quarantineReasonOf: (key: string) => string | undefined = () => undefined,
 ): PolicyRuleset {
   const addressed = pods.flatMap((pod) => withOwnAddress(pod, node.family));
-  const view = {
+  const ruleset = { ...baseRuleset(node), rejected: new Map<string, string>() };
+  const allPods = Map.groupBy(pods, ({ metadata }) => metadata.namespace);
+  const view: PolicyView = {
     family: node.family,
     pods: Map.groupBy(addressed, ({ metadata }) => metadata.namespace!),
     namespaces: new Map(namespaces.map((namespace) => [namespace.metadata.name!, namespace])),
+    aliases:
+      node.aliasTargets &&
+      addAliases(ruleset, node, node.aliasTargets, {
+        namespaceLabels: (name) => view.namespaces.get(name)?.metadata.labels,
+        podLabels: (namespace) => (allPods.get(namespace) ?? []).map(({ metadata }) => metadata.labels),
+      }),
   };
-  const ruleset = { ...baseRuleset(node), rejected: new Map<string, string>() };
   for (const [namespace, group] of Map.groupBy(
     policies.toSorted(oldestFirst),
     ({ metadata }) => metadata.namespace!,
@@ -62,7 +71,8 @@ export function compilePolicies(
     const compiler = new PolicyCompiler(namespace, view);
     for (const policy of group) {
       const selected = local.filter((pod) => selects(policy, pod));
-      if (selected.length === 0) continue;
+      // This node's ingress proxy also needs rules for the pods of other nodes.
+      if (selected.length === 0 && !(view.aliases && view.pods.has(namespace))) continue;
       const key = `${namespace}/${policy.metadata.name}`;
       const directions = directionsOf(policy);
       for (const direction of directions) for (const { ip } of selected) isolate(ruleset, ip, direction);
@@ -120,17 +130,17 @@ function baseRuleset(node: PolicyNode): Ruleset {
   const ownServiceRules = filterByFamily(node.family, node.ownServiceIPs).map(
     (address) => `${ip} daddr ${address} meta l4proto { tcp, udp } th dport 53 accept`,
   );
+  // An external service proxy translates the DNS address to that of any node.
+  const translatedDnsRules = node.aliasTargets ? ownServiceRules.map((rule) => `ct original ${rule}`) : [];
+  const egressRules = [...translatedDnsRules, `${ip} saddr vmap @egress-pods`];
   // Egress and ingress are separate chains on one hook, so a packet must be accepted by both.
   const chain = (hook: string, priority: number, rules: string[]) => ({
     hook: `type filter hook ${hook} priority ${priority}; policy accept;`,
     rules: [...commonRules, ...rules],
   });
-  ruleset.chains.set("forward-egress", chain("forward", -20, [`${ip} saddr vmap @egress-pods`]));
+  ruleset.chains.set("forward-egress", chain("forward", -20, egressRules));
   ruleset.chains.set("forward-ingress", chain("forward", -10, [`${ip} daddr vmap @ingress-pods`]));
-  ruleset.chains.set(
-    "input-egress",
-    chain("input", -20, [...ownServiceRules, `${ip} saddr vmap @egress-pods`]),
-  );
+  ruleset.chains.set("input-egress", chain("input", -20, [...ownServiceRules, ...egressRules]));
   return ruleset;
 }
 
@@ -150,6 +160,7 @@ function allow(
   compiled: PolicyRules,
 ): void {
   for (const [name, set] of compiled.sets) ruleset.collections.set(name, set);
+  for (const rule of compiled.proxyRules) ruleset.chains.get(proxyChain)!.rules.push(rule);
   for (const [direction, rules] of compiled.rules) {
     const name = `${direction}/${policyName(policy)}`;
     ruleset.chains.set(name, { rules });

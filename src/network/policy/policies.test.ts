@@ -119,7 +119,7 @@ async function start(t: TestContext, isReachable: boolean) {
     clock,
     logger,
     nodes,
-    node: { name: "n1", families: ["IPv4"], ownServiceIPs: [] },
+    node: { name: "n1", families: ["IPv4"], clusterCidr: "10.42.0.0/16", ownServiceIPs: [] },
     readHandle: () => 1n,
     async run(_command, _args, { input = "" } = {}) {
       await state.nft();

@@ -12,6 +12,7 @@ import { type IpFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { attemptAll } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
+import { AliasWatch } from "./alias-watch.ts";
 import { compileIPv6Ban, compilePolicies, policyTable, selects } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
 import { type populatedTableHandle, listTables } from "#network/kernel/nftables.ts";
@@ -26,7 +27,7 @@ import { resolvesWithin } from "#lib/async/wait.ts";
 
 export interface PoliciesOptions {
   client: Client;
-  node: Omit<PolicyNode, "family"> & { families: readonly IpFamily[] };
+  node: Omit<PolicyNode, "family"> & { families: readonly IpFamily[]; clusterCidr: string };
   nodes: Informer<Node>;
   clock: Clock;
   logger: Logger;
@@ -36,6 +37,8 @@ export interface PoliciesOptions {
 
 /** The timeout is short, because the pod cannot be stopped while it waits. The kubelet retries. */
 const protectTimeoutMs = 5_000;
+/** A restart should not interrupt what the aliases allow, but no policy may go unenforced because they are unknown. */
+const aliasTimeoutMs = 2_000;
 
 export class PolicyController {
   readonly #options: PoliciesOptions;
@@ -47,7 +50,8 @@ export class PolicyController {
   readonly #sandboxes = new SandboxAddresses();
   readonly #trigger = () => this.#reconciler.trigger();
   /** Undefined until the first policy is seen. */
-  #informers: { pods: Informer<Pod>; namespaces: Informer<Namespace> } | undefined;
+  #informers: { pods: Informer<Pod>; namespaces: Informer<Namespace>; aliases: AliasWatch } | undefined;
+  #aliasWait: Promise<unknown> | undefined;
   /** Settled by the next sync that reads the pods. */
   #nextSync: PromiseWithResolvers<void> | undefined;
 
@@ -68,7 +72,7 @@ export class PolicyController {
     this.#reconciler = new Reconciler(loop, () => this.#sync());
     this.#policies.onChange((policy, old) => {
       this.#changed.add(objectKey((policy ?? old)!));
-      this.#informers ??= this.#watchPodsAndNamespaces();
+      this.#informers ??= this.#watchPeers();
       this.#trigger();
     });
     this.#policies.whenSynced().then(this.#trigger, () => {});
@@ -105,11 +109,12 @@ export class PolicyController {
     this.#policies.stop();
     this.#informers?.pods.stop();
     this.#informers?.namespaces.stop();
+    this.#informers?.aliases.stop();
     await this.#reconciler.close();
     await this.#reporter.close();
   }
 
-  #watchPodsAndNamespaces() {
+  #watchPeers() {
     const { client, clock, logger } = this.#options;
     const common = { client, clock, logger };
     const pods = createInformer<Pod>({ ...common, resource: resources.pods, transform: trimPod });
@@ -122,11 +127,11 @@ export class PolicyController {
     namespaces.onChange(this.#trigger);
     // This rejects only if the informers are stopped first.
     Promise.all([pods.whenSynced(), namespaces.whenSynced()]).then(this.#trigger, () => {});
-    return { pods, namespaces };
+    return { pods, namespaces, aliases: new AliasWatch(this.#options, this.#trigger) };
   }
 
   async #sync(): Promise<void> {
-    const { node, run } = this.#options;
+    const { node, run, clock } = this.#options;
     if (!this.#policies.synced) return;
     if (this.#informers === undefined) {
       // The last policy may have been deleted while this node was down.
@@ -134,8 +139,10 @@ export class PolicyController {
       for (const { table } of listTables()) if (policyTables.includes(table)) await removeTable(run, table);
       return this.#reporter.applied(new Map());
     }
-    const { pods, namespaces } = this.#informers;
+    const { pods, namespaces, aliases } = this.#informers;
     if (!pods.synced || !namespaces.synced) return;
+    await (this.#aliasWait ??= resolvesWithin(aliases.whenSynced(), aliasTimeoutMs, clock));
+    const aliasTargets = aliases.targets();
     for (const key of this.#changed) for (const { quarantine } of this.#tables) quarantine.release(key);
     this.#changed.clear();
     const objects = [this.#policies.list(), this.#sandboxes.merge(pods.list()), namespaces.list()] as const;
@@ -144,7 +151,9 @@ export class PolicyController {
     const rejected = new Map<string, string>();
     const writes = this.#tables.map(({ family, ...table }) => async () => {
       if (!node.families.includes(family)) await table.applier.apply(compileIPv6Ban(objects[0]));
-      else for (const each of await applyPolicies(table, objects, { ...node, family })) rejected.set(...each);
+      else
+        for (const each of await applyPolicies(table, objects, { ...node, family, aliasTargets }))
+          rejected.set(...each);
     });
     await attemptAll(writes).catch((error: unknown) => {
       waiters?.reject(protectionError(`nftables rejected the rules: ${summarizeNftError(error)}`));

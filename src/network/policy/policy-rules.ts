@@ -1,10 +1,11 @@
 /**
  * Compiles what the NetworkPolicies of one namespace allow, within the namespace's budget (its limit on nftables
- * entries). The peers and the ports of a policy rule each become sets, so a policy rule needs at most eight nftables
+ * entries). The peers and the ports of a policy rule each become sets, so a policy rule needs at most twelve nftables
  * rules. Pure.
  */
 import { hash } from "node:crypto";
 
+import { isStandardApiPort } from "#kube/contracts/policy-aliases.ts";
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
 import { rangeOf } from "#kube/kinds/ip-ranges.ts";
 import { formatIp, parseCidr } from "#kube/kinds/ip.ts";
@@ -15,6 +16,7 @@ import { formatIntervals, mergeIntervals, subtractIntervals } from "#network/nft
 import type { Namespace, NetworkPolicy, Pod } from "#network/state/objects.ts";
 import { protocolOf } from "#network/state/objects.ts";
 import type { Collection } from "#network/nftables/ruleset.ts";
+import type { Aliases } from "./compile-aliases.ts";
 
 export type Direction = "ingress" | "egress";
 export type AddressedPod = Pod & { ip: string };
@@ -24,10 +26,13 @@ export interface PolicyView {
   /** The pods of all nodes that have their own address in this family, by namespace. */
   pods: ReadonlyMap<string, AddressedPod[]>;
   namespaces: ReadonlyMap<string, Namespace>;
+  aliases: Aliases | undefined;
 }
 
 export interface PolicyRules {
   rules: Map<Direction, string[]>;
+  /** Translates the connections of this node's ingress proxy that the policy admits. */
+  proxyRules: string[];
   /** The named sets that the rules refer to. */
   sets: Map<string, Collection>;
 }
@@ -65,7 +70,7 @@ export class PolicyCompiler {
     this.#cost = 0;
     this.#usedSets = new Map();
     const rules = new Map<Direction, string[]>();
-    for (const direction of directions) {
+    for (const direction of selectedCount > 0 ? directions : []) {
       this.#spend(selectedCount * costs.rule);
       rules.set(
         direction,
@@ -74,7 +79,23 @@ export class PolicyCompiler {
           : (spec?.egress ?? []).flatMap(({ to, ports }) => this.#rule(direction, to ?? [], ports ?? [])),
       );
     }
-    return { rules, sets: this.#usedSets };
+    const proxyRules = directions.includes("ingress") ? this.#proxyRules(spec) : [];
+    return { rules, proxyRules, sets: this.#usedSets };
+  }
+
+  #proxyRules({ podSelector = {}, ingress = [] }: NetworkPolicy["spec"] = {}): string[] {
+    const { aliases, family } = this.#view;
+    return ingress.flatMap(({ from = [], ports = [] }) => {
+      if (!aliases || !this.#admitsProxy(aliases, from)) return [];
+      const targets = this.#selectedPeers(`${familySyntax[family].ip} daddr`, [{ podSelector }]);
+      return this.#combine(targets, this.#ports("ingress", ports), aliases.translateProxy);
+    });
+  }
+
+  #admitsProxy({ selectsProxy }: Aliases, peers: Peer[]): boolean {
+    const candidates = peers.filter(({ namespaceSelector }) => namespaceSelector !== undefined);
+    this.#spend(candidates.length * costs.rule);
+    return candidates.some(selectsProxy);
   }
 
   /** Call this before doing the work, so that the budget bounds it. */
@@ -87,16 +108,27 @@ export class PolicyCompiler {
   #rule(direction: Direction, peers: Peer[], ports: PolicyPort[]): string[] {
     this.#spend((peers.length + ports.length) * costs.element);
     const address = `${familySyntax[this.#view.family].ip} ${direction === "ingress" ? "saddr" : "daddr"}`;
-    const peerMatches =
-      peers.length === 0
-        ? matchAll
-        : [...this.#selectedPeers(address, peers), ...this.#blocks(address, peers)];
-    const portMatches =
-      ports.length === 0 ? matchAll : [...numberedPorts(ports), ...this.#namedPorts(direction, ports)];
+    const pods = this.#selectedPeers(address, peers);
+    const blocks = peers.length === 0 ? matchAll : this.#blocks(address, peers);
+    const portMatches = this.#ports(direction, ports);
+    const rules = this.#combine([...pods, ...blocks], portMatches);
+    const { aliases } = this.#view;
+    if (aliases && direction === "ingress" && this.#admitsProxy(aliases, peers))
+      rules.push(...this.#combine([{ text: aliases.matchProxy, cost: 0 }], portMatches));
+    if (aliases && direction === "egress" && ports.some(isStandardApiPort))
+      rules.push(...this.#combine(blocks, [{ text: aliases.matchApiServer, cost: 0 }]));
+    return rules;
+  }
+
+  #ports(direction: Direction, ports: PolicyPort[]): Match[] {
+    return ports.length === 0 ? matchAll : [...numberedPorts(ports), ...this.#namedPorts(direction, ports)];
+  }
+
+  #combine(peerMatches: Match[], portMatches: Match[], verdict = "accept"): string[] {
     return peerMatches.flatMap((peer) =>
       portMatches.map((port) => {
         this.#spend(costs.rule + peer.cost + port.cost);
-        return [peer.text, port.text, "accept"].filter((part) => part !== "").join(" ");
+        return [peer.text, port.text, verdict].filter((part) => part !== "").join(" ");
       }),
     );
   }

@@ -13,8 +13,10 @@ export const resources = {
   services: { group: "", version: "v1", plural: "services" },
   pods: { group: "", version: "v1", plural: "pods" },
   namespaces: { group: "", version: "v1", plural: "namespaces" },
+  configMaps: { group: "", version: "v1", plural: "configmaps" },
   endpointSlices: { group: "discovery.k8s.io", version: "v1", plural: "endpointslices" },
   serviceCidrs: { group: "networking.k8s.io", version: "v1", plural: "servicecidrs" },
+  ingressClasses: { group: "networking.k8s.io", version: "v1", plural: "ingressclasses" },
   networkPolicies: { group: "networking.k8s.io", version: "v1", plural: "networkpolicies" },
 } as const satisfies Record<string, ResourceName>;
 

@@ -1,0 +1,92 @@
+/** Watches what the aliases of kube/contracts/policy-aliases.ts currently refer to. */
+import { createInformer } from "#kube/client/informer.ts";
+import type { Client, Informer, ResourceName } from "#kube/client/types.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { valueIn } from "#kube/contracts/config-key.ts";
+import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { formatIp, parseIp } from "#kube/kinds/ip.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
+import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
+import type { IngressClass } from "#kube/kinds/types/networking-v1.d.ts";
+import type { Clock, Logger } from "#lib/base/ports.ts";
+import { ingressProxyAddresses } from "#network/overlay/compile-overlay.ts";
+import { unroutableNodes } from "#network/overlay/pod-cidrs.ts";
+import { resources } from "#network/state/objects.ts";
+import type { EndpointSlice, Node } from "#network/state/objects.ts";
+import type { AliasTargets } from "./compile-aliases.ts";
+
+interface AliasWatchOptions {
+  client: Client;
+  node: { clusterCidr: string };
+  nodes: Informer<Node>;
+  clock: Clock;
+  logger: Logger;
+}
+
+export class AliasWatch {
+  readonly #options: AliasWatchOptions;
+  readonly #onChange: () => void;
+  readonly #settings: Informer<ConfigMap>;
+  /** Undefined until the aliases are enabled, because earlier releases let no node read IngressClasses. */
+  #informers: { classes: Informer<IngressClass>; api: Informer<EndpointSlice> } | undefined;
+
+  constructor(options: AliasWatchOptions, onChange: () => void) {
+    this.#options = options;
+    this.#onChange = onChange;
+    this.#settings = this.#watch(resources.configMaps, settingsNamespace, settingsName);
+    this.#settings.onChange((settings) => {
+      if (!valueIn(settings?.data, clusterSettings.policyAliases)) return;
+      this.#informers ??= {
+        classes: this.#watch(resources.ingressClasses),
+        api: this.#watch(resources.endpointSlices, "default", "kubernetes"),
+      };
+    });
+    options.nodes.onChange((node, old) => {
+      if (node?.spec?.podCIDR !== old?.spec?.podCIDR) onChange();
+    });
+  }
+
+  /** Rejects if the watch is stopped first. */
+  async whenSynced(): Promise<void> {
+    await this.#settings.whenSynced();
+    for (const each of [this.#options.nodes, ...Object.values(this.#informers ?? {})])
+      await each.whenSynced();
+  }
+
+  /** Returns undefined while the aliases are disabled or unknown. Policies then allow less. */
+  targets(): AliasTargets | undefined {
+    const settings = this.#settings.list()[0]?.data;
+    if (!valueIn(settings, clusterSettings.policyAliases) || !this.#informers?.classes.synced)
+      return undefined;
+    const nodes = this.#options.nodes.list();
+    const unroutable = unroutableNodes(nodes, this.#options.node.clusterCidr);
+    const [slice] = this.#informers.api.list();
+    return {
+      apiAddresses: (slice?.endpoints ?? [])
+        .flatMap(({ addresses }) => parseIp(addresses[0] ?? "") ?? [])
+        .map(formatIp)
+        .concat(valueIn(settings, clusterSettings.apiAddress) ?? []),
+      // The API accepts any number as the port of an EndpointSlice.
+      apiPorts: (slice?.ports ?? []).flatMap(({ port = 0 }) => (port >= 1 && port <= 65_535 ? port : [])),
+      proxyAddresses: new Map(
+        nodes
+          .filter(({ metadata }) => !unroutable.has(metadata.name!))
+          .map((node) => [node.metadata.name!, ingressProxyAddresses(node)]),
+      ),
+      ingressControllers: this.#informers.classes.list().flatMap(({ spec }) => spec?.controller ?? []),
+    };
+  }
+
+  stop(): void {
+    for (const each of [this.#settings, ...Object.values(this.#informers ?? {})]) each.stop();
+  }
+
+  #watch<T extends KubeObject>(resource: ResourceName, namespace?: string, name?: string): Informer<T> {
+    const { client, clock, logger } = this.#options;
+    const scope = namespace === undefined ? {} : { namespace, fieldSelector: `metadata.name=${name}` };
+    const informer = createInformer<T>({ client, clock, logger, resource, ...scope });
+    informer.onChange(this.#onChange);
+    informer.whenSynced().then(this.#onChange, () => {});
+    return informer;
+  }
+}
