@@ -18,6 +18,7 @@ import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { createRecoveryRoute } from "#cluster/recovery/recovery.ts";
 import { tokenIssuer } from "#cluster/state/identity.ts";
 import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
+import { networkPolicyWarnings } from "#apiserver/admission/network-policy/plugin.ts";
 import { trivetConfigMaps } from "#apiserver/admission/trivet-config-maps.ts";
 import { undoManager } from "#ops/undo/plan/step.ts";
 import { journalDirectory } from "#ops/undo/journal/segments.ts";
@@ -80,7 +81,11 @@ export async function startApiServer(
     auditor: audit.auditor,
     signOn: await startNodeAuthentication(files, tokenIssuer(identity.settings), node),
     resourcesAdded: addonsStarted,
-    extraAdmission: [settingsWarnings, trivetConfigMaps(rules, undoManager)],
+    extraAdmission: [
+      settingsWarnings,
+      trivetConfigMaps(rules, undoManager),
+      networkPolicyWarnings(() => server.registry, { hasExternalCni: identity.settings.cni === "none" }),
+    ],
     checkEviction: checkLastCopies,
     extraRoutes: [
       { prefix: "/trivet/v1/", handler: management },

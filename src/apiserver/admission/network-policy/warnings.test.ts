@@ -1,0 +1,127 @@
+/** Tests the warnings that a complete API server returns for NetworkPolicies. */
+import assert from "node:assert/strict";
+import { type TestContext, test } from "node:test";
+import { testServer } from "#apiserver/server/server.test-support.ts";
+import type { ApiServer } from "#apiserver/server/server.ts";
+import { createClient } from "#kube/client/client.ts";
+import type { ResourceName } from "#kube/client/types.ts";
+import { resources } from "#network/state/objects.ts";
+import { networkPolicyWarnings } from "./plugin.ts";
+
+const peer = (namespace: string, matchLabels = {}) => ({
+  namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": namespace } },
+  podSelector: { matchLabels },
+});
+const block = (cidr: string, ...except: string[]) => ({ ipBlock: { cidr, except } });
+const from = (...peers: object[]) => ({ ingress: [{ from: peers, ports: [{ port: 80 }] }] });
+const to = (ports: number[], ...peers: object[]) => ({
+  egress: [{ to: peers, ports: ports.map((port) => ({ port })) }],
+});
+const kubeDns = peer("kube-system", { "k8s-app": "kube-dns" });
+
+test("with aliases, only rules that no alias covers get a warning", async (t) => {
+  const { check } = await start(t, "on");
+  for (const spec of [{}, from(peer("ingress-nginx")), to([443, 6443]), to([53], kubeDns)])
+    assert.equal(await check(spec), "");
+  const warning = await check(from(peer("nginx-ingress")));
+  assert.match(warning, /spec\.ingress\[0\]: does not admit/);
+  const remedy = JSON.parse(/\{.*\}/.exec(warning)![0].replaceAll("\\", "")) as object;
+  assert.equal(await check(from(peer("nginx-ingress"), remedy)), "");
+  for (const server of [block("10.43.0.1/32"), peer("kube-system", { component: "kube-apiserver" })])
+    assert.match(
+      await check(to([443, 6443], server)),
+      /port 16443 at the addresses of the control-plane nodes"$/,
+    );
+});
+
+test("without aliases, the warning names the setting until another policy allows the traffic", async (t) => {
+  const { check, create } = await start(t, "off");
+  const specs = [from(peer("ingress-nginx")), to([6443], block("0.0.0.0/0"))];
+  const remedy = { ...from(block("10.42.1.0/32"), block("10.42.2.0/32")), ...to([16443]) };
+  await create(resources.networkPolicies, "default/other", {
+    spec: { ...remedy, podSelector: { matchLabels: { app: "other" } } },
+  });
+  await create(resources.networkPolicies, "default/metrics", {
+    spec: { ingress: [{ ports: [{ port: 9090 }] }] },
+  });
+  for (const spec of specs) assert.match(await check(spec), /network-policy-aliases/);
+  await create(resources.networkPolicies, "default/all", { spec: remedy });
+  for (const spec of specs) assert.equal(await check(spec), "");
+});
+
+test("rules that work or mean something else get no warning", async (t) => {
+  const { check, create, client } = await start(t, "off");
+  await create(resources.ingressClasses, "traefik", {
+    spec: { controller: "traefik.io/ingress-controller" },
+  });
+  for (const spec of [
+    from(peer("monitoring")),
+    from({ namespaceSelector: {} }),
+    from({ podSelector: { matchLabels: { app: "ingress-nginx" } } }),
+    from(peer("traefik")),
+    to([443]),
+    to([6443, 16443]),
+    to([6443], block("198.51.100.0/24")),
+    to([6443], block("0.0.0.0/0", "192.0.2.0/24")),
+    to([6443], peer("guest-cluster", { component: "kube-apiserver" })),
+    { ...to([6443]), policyTypes: ["Ingress"] },
+  ])
+    assert.equal(await check(spec), "", JSON.stringify(spec));
+  await client.delete(resources.nodes, undefined, "n2");
+  assert.equal(await check(from(peer("ingress-nginx"))), "");
+});
+
+test("another CNI plugin has no aliases, and does not exempt DNS", async (t) => {
+  const { check } = await start(t, "on", true);
+  assert.match(await check(from(peer("ingress-nginx"))), /by address/);
+  assert.match(await check(to([6443])), /Allow the API in policies/);
+  for (const server of [kubeDns, peer("kube-system"), { namespaceSelector: {} }])
+    assert.match(await check(to([53], server)), /port 53 at 10\.43\.0\.10\/32/);
+  assert.equal(await check(to([], kubeDns, block("10.43.0.10/32"))), "");
+  assert.equal(await check(to([80], peer("kube-system"))), "");
+});
+
+async function start(t: TestContext, aliases: string, hasExternalCni = false) {
+  const server: ApiServer = testServer({
+    serviceCidr: "10.43.0.0/16",
+    extraAdmission: [networkPolicyWarnings(() => server.registry, { hasExternalCni })],
+  });
+  t.after(() => server.close());
+  await server.ready();
+  let warning = "";
+  const client = createClient({
+    async transport(request) {
+      const response = await server.handler({
+        ...request,
+        user: { name: "admin", groups: ["system:masters"] },
+      });
+      warning = String(response.headers["warning"] ?? "");
+      return response;
+    },
+    userAgent: "test",
+  });
+  function create(resource: ResourceName, key: string, fields: object) {
+    const [name = "", namespace] = key.split("/").toReversed();
+    return client.create(resource, { metadata: { name, ...(namespace && { namespace }) }, ...fields });
+  }
+  await create(resources.configMaps, "kube-system/trivet-settings", {
+    data: { "network-policy-aliases": aliases },
+  });
+  await create(resources.configMaps, "kube-system/trivet-addons", { data: { ingress: "enabled" } });
+  await create(resources.services, "kube-system/kube-dns", {
+    spec: { clusterIP: "10.43.0.10", ports: [{ port: 53 }] },
+  });
+  await create(resources.endpointSlices, "default/kubernetes", {
+    addressType: "IPv4",
+    endpoints: [{ addresses: ["192.0.2.1"] }],
+    ports: [{ port: 16443 }],
+  });
+  for (const n of [1, 2]) await create(resources.nodes, `n${n}`, { spec: { podCIDR: `10.42.${n}.0/24` } });
+  async function check(spec: object): Promise<string> {
+    await create(resources.networkPolicies, "default/checked", { spec });
+    const result = warning;
+    await client.delete(resources.networkPolicies, "default", "checked");
+    return result;
+  }
+  return { client, create, check };
+}
