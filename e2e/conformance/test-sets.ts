@@ -1,6 +1,7 @@
 /** Defines the sets of upstream's end-to-end tests that `npm run conformance -- --set` selects. */
 import type { ClusterSetup } from "./cluster.ts";
 import { installSnapshotController, isolateTemporaryDirectories } from "./storage/setup.ts";
+import { prepareLoadBalancer } from "./load-balancer.ts";
 
 export interface TestSet extends ClusterSetup {
   /** A Ginkgo label filter. */
@@ -32,6 +33,10 @@ export const testSets = {
     ],
   },
   "bootstrap-tokens": { labels: "Feature: containsAny BootstrapTokens" },
+  "network-policy": {
+    labels: "Feature: containsAny NetworkPolicy && !Feature: containsAny SCTPConnectivity",
+  },
+  "load-balancer": { labels: "Feature: containsAny LoadBalancer", prepare: prepareLoadBalancer },
   hpa: { labels: `Feature: containsAny HPA && ${defaultGates}`, addons: ["metrics"] },
   dra: { labels: `DRA && !Conformance && ${defaultGates}` },
   scheduling: { labels: `sig-scheduling && Serial && !Conformance && ${defaultGates}` },

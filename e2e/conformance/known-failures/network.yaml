@@ -6,3 +6,11 @@
   cause: expected client IP to be preserved
   tests:
     - Services should implement NodePort and HealthCheckNodePort correctly when ExternalTrafficPolicy changes
+
+- reason: >-
+    One node holds a pool address, so the Local traffic policy reaches only that node's pods. See "Preserve client
+    addresses" in docs/networking/load-balancer.md.
+  cause: Affinity shouldn't hold but did
+  tests:
+    - should be able to switch session affinity for LoadBalancer service with Local traffic policy
+    - should target all nodes with endpoints
