@@ -194,6 +194,9 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
     await waitFor("the proxy to stop", () => !existsSync(dirs[0]!));
     assert.equal(await statusAt(first.address), "000/0");
     assert.equal(await published(), "");
-    assert.doesNotMatch(await kubectl.ok(["get", "services", "-oname"]), /gateway-late/);
+    await waitFor(
+      "the Gateway's Service to be finalized",
+      async () => !(await kubectl.ok(["get", "services", "-oname"])).includes("gateway-late"),
+    );
   });
 });

@@ -61,6 +61,26 @@ describe("addresses in a cluster of three", { skip }, () => {
     return `n${Number.parseInt(lladdr.slice(-2), 16) - 10}`;
   };
 
+  test("a Service has no finalizers during an upgrade or while the add-on is disabled", async () => {
+    const waitForFinalizers = (count: number) =>
+      waitFor(
+        `${count} finalizers`,
+        async () => ((await read("held")).metadata.finalizers ?? []).length === count,
+      );
+    await lab.kubectl.apply(loadBalancerService("held", 82));
+    await waitForFinalizers(2);
+    const metadata = { namespace: "kube-system", name: "trivet-upgrade" };
+    await lab.kubectl.apply({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata });
+    await waitForFinalizers(0);
+    await lab.kubectl.ok(["delete", "lease", metadata.name, "-n", metadata.namespace]);
+    await waitForFinalizers(2);
+    await trivet("n1", "disable", "loadbalancer");
+    await waitForFinalizers(0);
+    await trivet("n1", "enable", "loadbalancer");
+    await waitForFinalizers(2);
+    await lab.kubectl.ok(["delete", "service", "held"]);
+  });
+
   test("without a pool, a Service gets the node addresses unless the nodes or another Service use its port", async () => {
     await lab.kubectl.apply(
       loadBalancerService("web", 80),
