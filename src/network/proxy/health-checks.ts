@@ -3,8 +3,8 @@
  * balancer uses it to find the nodes with endpoints. The responses match those of kube-proxy.
  */
 import type { Clock, Logger } from "#lib/base/ports.ts";
-import { serveWhenFree } from "./health-server.ts";
-import type { HealthResponse } from "./health-server.ts";
+import { serveWhenFree } from "#lib/http/health-server.ts";
+import type { HealthResponse } from "#lib/http/health-server.ts";
 import type { EndpointSlice, Service } from "#network/state/objects.ts";
 
 export interface HealthCheckOptions {

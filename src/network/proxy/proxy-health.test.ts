@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
-import { serveWhenFree } from "./health-server.ts";
+import { serveWhenFree } from "#lib/http/health-server.ts";
 import type { Node } from "#network/state/objects.ts";
 import { ProxyHealth } from "./proxy-health.ts";
 

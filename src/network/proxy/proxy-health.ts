@@ -6,7 +6,7 @@ import { formatExposition } from "#lib/base/exposition.ts";
 import { Metrics } from "#lib/base/metrics.ts";
 import type { Counter } from "#lib/base/metrics.ts";
 import type { Clock } from "#lib/base/ports.ts";
-import type { HealthResponse } from "./health-server.ts";
+import type { HealthResponse } from "#lib/http/health-server.ts";
 import type { Node } from "#network/state/objects.ts";
 
 type Check = "healthz" | "livez";

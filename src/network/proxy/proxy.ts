@@ -22,7 +22,7 @@ import { attemptAll } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import type { ProxyNode } from "./compile-hooks.ts";
 import { HealthChecks } from "./health-checks.ts";
-import { serveWhenFree } from "./health-server.ts";
+import { serveWhenFree } from "#lib/http/health-server.ts";
 import { addressesOfNode, HostUsageReader } from "./host-usage.ts";
 import type { OwnPorts } from "./host-usage.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";

@@ -3,7 +3,7 @@
  * warning and keeps retrying.
  */
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
-import { createHttpServer } from "#lib/http/builtin.ts";
+import { createHttpServer } from "./builtin.ts";
 
 export interface HealthResponse {
   status: number;
