@@ -68,10 +68,10 @@ describe("a node with a settings file", { skip }, () => {
       (await trivet("up", "--kubelet-config", file)).stderr,
       /kubelet.yaml: .* "cpu" has a reservation/,
     );
-    configure("maxPods: 20", "podPidsLimit: 50", "volumeStatsAggPeriod: 1s", "healthzPort: 1");
+    configure("maxPods: 20", "podPidsLimit: 50", "volumeStatsAggPeriod: 1s", "readOnlyPort: 1");
     const up = await trivet("up", "--name", "n1", "--kubelet-config", file);
     assert.equal(up.code, 0, up.stderr);
-    assert.match(up.stderr, /do not apply to Trivet, and are ignored: healthzPort/);
+    assert.match(up.stderr, /do not apply to Trivet, and are ignored: readOnlyPort/);
     mkdirSync(volumeDir);
     const size = { accessModes: ["ReadWriteOnce"], storageClassName: "" };
     const volumes = [

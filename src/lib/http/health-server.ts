@@ -1,5 +1,5 @@
 /**
- * Runs a plain HTTP listener for the service proxy's health checks or metrics. If the port is in use, it logs one
+ * Runs a plain HTTP listener for health checks or metrics. If the port is in use, it logs one
  * warning and keeps retrying.
  */
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
@@ -19,12 +19,13 @@ const idleTimeoutMs = 10_000;
 
 export function serveWhenFree(
   address: { host: string; port: number },
-  handle: (path: string) => HealthResponse,
+  handle: (path: string, query: URLSearchParams) => HealthResponse,
   clock: Clock,
   logger: Logger,
 ): { close(): Promise<void> } {
   const server = createHttpServer((request, response) => {
-    const { status, type, headers = {}, body } = handle(request.url!.split("?")[0]!);
+    const [path = "", query] = request.url!.split("?");
+    const { status, type, headers = {}, body } = handle(path, new URLSearchParams(query));
     response.statusCode = status;
     response.setHeaders(new Map(Object.entries(headers)));
     response.setHeader("Content-Type", type).setHeader("X-Content-Type-Options", "nosniff").end(body);
@@ -34,7 +35,7 @@ export function serveWhenFree(
   let retry: Timer | undefined;
   server.on("error", (error) => {
     if (retry === undefined)
-      logger.warn("failed to listen on a health or metrics port; Services are not affected", {
+      logger.warn("failed to listen on a health or metrics port; pods and Services are not affected", {
         port: address.port,
         error: String(error),
       });

@@ -11,7 +11,7 @@ const ignoredFields = `
   configMapAndSecretChangeDetectionStrategy containerLogMaxWorkers containerRuntimeEndpoint contentType
   cpuManagerReconcilePeriod enableContentionProfiling enableControllerAttachDetach
   enableDebugFlagsHandler enableProfilingHandler enableServer eventBurst eventRecordQPS failCgroupV1 failSwapOn
-  featureGates hairpinMode healthzBindAddress healthzPort httpCheckFrequency
+  featureGates hairpinMode httpCheckFrequency
   imageServiceEndpoint iptablesDropBit iptablesMasqueradeBit kernelMemcgNotification kubeAPIBurst kubeAPIQPS
   kubeletCgroups logging makeIPTablesUtilChains maxOpenFiles memoryReservationPolicy memoryThrottlingFactor
   nodeLeaseDurationSeconds nodeStatusReportFrequency nodeStatusUpdateFrequency podCIDR podLogsDir port
@@ -36,6 +36,7 @@ const zeroMeansUnset: readonly string[] = [
   "topologyManagerPolicy",
   "topologyManagerScope",
   "staticPodPath",
+  "healthzBindAddress",
   "imagePullCredentialsVerificationPolicy",
 ] satisfies (keyof SettingsOverrides)[];
 

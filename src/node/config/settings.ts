@@ -54,6 +54,8 @@ export const settingsLayout = {
   shutdownGracePeriodCriticalPods: "duration",
   shutdownGracePeriodByPodPriority: [{ priority: "integer", shutdownGracePeriodSeconds: "integer" }],
 
+  healthzBindAddress: "string",
+  healthzPort: "integer",
   enableDebuggingHandlers: "boolean",
   enableSystemLogHandler: "boolean",
   enableSystemLogQuery: "boolean",
@@ -117,6 +119,9 @@ export const defaultSettings = {
   containerLogMaxFiles: 5,
   containerLogMonitorInterval: 10_000,
   volumeStatsAggPeriod: 60_000,
+  healthzBindAddress: "127.0.0.1",
+  // Only the standard host layout has upstream's default, 10248.
+  healthzPort: 0,
   enableDebuggingHandlers: true,
   enableSystemLogHandler: true,
   // Upstream disables this. A user who may query logs can read the journal files anyway.

@@ -21,6 +21,7 @@ const ranges: [KeyOf<number>, number, number][] = [
   ["podsPerCore", 0, int32Max],
   ["podPidsLimit", -1, 2 ** 22],
   ["nodeStatusMaxImages", -1, int32Max],
+  ["healthzPort", 0, 65_535],
   ["oomScoreAdj", -1000, 1000],
   ["evictionMaxPodGracePeriod", -1, int32Max],
   ["imageGCHighThresholdPercent", 0, 100],
@@ -78,6 +79,8 @@ function* scalarErrors(settings: AgentSettings): Iterable<FieldError> {
       yield invalid(field, settings[field], "must be a cgroup below the root, such as /system.slice");
   if (settings.cpuCFSQuotaPeriod < 1 || settings.cpuCFSQuotaPeriod > 1000)
     yield forbidden("cpuCFSQuotaPeriod", "must be between 1ms and 1s");
+  if (isIP(settings.healthzBindAddress) === 0 && settings.healthzBindAddress !== "localhost")
+    yield invalid("healthzBindAddress", settings.healthzBindAddress, "must be an IP address");
   yield* validateTaints({ taints: taintsOf(settings) }, "registerWithTaints");
   for (const [index, { timeAdded }] of (settings.registerWithTaints ?? []).entries())
     if (timeAdded !== undefined) yield forbidden(`registerWithTaints[${index}].timeAdded`, "must not be set");

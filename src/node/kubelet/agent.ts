@@ -31,6 +31,7 @@ import { nodeEvents } from "./plan/node-events.ts";
 import type { NodeEvent } from "./plan/node-events.ts";
 import { startStaticPods } from "./static/loader.ts";
 import { Shutdown } from "./shutdown/shutdown.ts";
+import { serveHealthPort } from "./stream/health.ts";
 import { startAgentServer } from "./stream/server.ts";
 import type { AgentServer } from "./stream/server.ts";
 import { StorageReader } from "./stats/storage.ts";
@@ -94,6 +95,7 @@ class NodeAgent implements Agent {
   #podRequests: readonly PodRequests[] | undefined;
   #plugins: PluginRegistry;
   #server: AgentServer | undefined;
+  #healthPort: { close(): Promise<void> } | undefined;
   #imageSharing: ImageSharing | undefined;
   #staticPods: { close(): void } | undefined;
   #reloader: { close(): void } | undefined;
@@ -239,6 +241,7 @@ class NodeAgent implements Agent {
         containerdSocket: this.#options.containerdSocket,
         nodeName: this.#options.nodeName,
       });
+    this.#healthPort = serveHealthPort(this.#context);
     this.#recordNodeEvent({ type: "Normal", reason: "Starting", message: "Starting kubelet." });
     await this.#upkeep.enforce();
     await this.#attachFencing();
@@ -285,6 +288,7 @@ class NodeAgent implements Agent {
       this.sandboxProbe.close(),
       this.#context.hardware.close(),
       this.#server?.close(),
+      this.#healthPort?.close(),
       this.#weightUpdate,
     ]);
     await this.#imageSharing?.close();

@@ -1,7 +1,6 @@
 /** Routes authorized kubelet API requests to their handlers. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { StatusError } from "#lib/base/errors.ts";
-import { gauge } from "#lib/base/exposition.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import { readJsonRequest } from "#lib/http/request.ts";
 import { getOwn } from "#lib/base/json.ts";
@@ -11,6 +10,7 @@ import { counterSummary } from "../stats/counters.ts";
 import { agentFamilies, cadvisorFamilies, resourceFamilies } from "../stats/metrics.ts";
 import { statsSummary } from "../stats/summary.ts";
 import type { SummarySources } from "../stats/summary.ts";
+import { healthFamily, healthResponse } from "./health.ts";
 import { sendText, sendJson, sendMetrics } from "./responses.ts";
 
 /** Handles the control plane's calls to another component on the node: POST /COMPONENT/CALL, with JSON bodies. */
@@ -31,8 +31,6 @@ const sessionPaths = ["exec", "attach", "portForward"];
 /** These paths require POST. Authorization is based on the method, and read access must not allow side effects. */
 const actionPaths = ["run", "checkpoint"];
 const debugPaths = [...sessionPaths, ...actionPaths, "containerLogs", "logs", "runningpods", "configz"];
-/** Upstream's health checks. They always pass: if this process responds, its event loop and logging work. */
-const checks = ["ping", "log", "syncloop"];
 
 export async function handle(
   context: AgentContext,
@@ -56,8 +54,10 @@ export async function handle(
     else if (first === "run") await runCommand(context, route(sources, url), request, response);
     else await checkpoint(context, route(sources, url), response);
   } else if (first === "logs") await handleNodeLogs(context, sources, url, request, response);
-  else if (first === "healthz") sendHealth(url, response);
-  else {
+  else if (first === "healthz") {
+    const { status, body } = healthResponse(context, url.pathname, url.searchParams);
+    sendText(response, status, body);
+  } else {
     const path = url.pathname.replace(/\/$/, "");
     const found = await (first === "metrics"
       ? metrics(context, sources, path)
@@ -82,7 +82,7 @@ async function metrics(
   if (path === "/metrics") return [...(await agentFamilies(context, sources)), ...(page ?? [])];
   if (path === "/metrics/resource") return resourceFamilies(sources.usage);
   if (path === "/metrics/cadvisor") return cadvisorFamilies(context, sources.usage);
-  if (path === "/metrics/slis") return [healthFamily()];
+  if (path === "/metrics/slis") return [healthFamily(context)];
   return path === "/metrics/probes" ? context.probes.families() : page;
 }
 
@@ -117,18 +117,6 @@ function runningPods({ cache }: AgentContext): object[] {
       },
       status: {},
     }));
-}
-
-function healthFamily(): MetricFamily {
-  const samples = checks.map((name) => ({ labels: { name, type: "healthz" }, value: 1 }));
-  return gauge("kubernetes_healthcheck", "Whether a check passes.", samples);
-}
-
-function sendHealth({ pathname, searchParams }: URL, response: ServerResponse): void {
-  const [, , check = ""] = pathname.split("/");
-  if (check !== "" && !checks.includes(check)) sendText(response, 404, "404 page not found\n");
-  else if (check !== "" || !searchParams.has("verbose")) sendText(response, 200, "ok");
-  else sendText(response, 200, `${checks.map((each) => `[+]${each} ok\n`).join("")}healthz check passed\n`);
 }
 
 async function handleNodeLogs(
