@@ -12,6 +12,8 @@ import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import { parserWrapper } from "./apparmor.ts";
 import { chooseContainerd } from "./choice.ts";
 import type { ContainerdChoice } from "./choice.ts";
+import { readDropIns } from "./drop-ins.ts";
+import type { DropIn } from "./drop-ins.ts";
 import { findRuntimes, runtimeTables } from "./runtimes.ts";
 import type { RuntimeSettings } from "./runtimes.ts";
 import { snapshotterOf } from "./snapshotter.ts";
@@ -30,6 +32,8 @@ export interface ContainerdSettings {
   sharesNetworkNamespaces?: boolean;
   /** Per-registry configuration (hosts.toml), searched before /etc/containerd/certs.d. Default DIR/certs.d. */
   registryConfigDir?: string;
+  /** A directory of *.toml files to merge into the configuration. It need not exist. */
+  dropInDir?: string;
   containerdPath?: string;
   /** Runtimes configured by the administrator, by handler name. */
   runtimes?: Readonly<Record<string, RuntimeSettings>> | undefined;
@@ -45,7 +49,9 @@ export interface ContainerdSetup {
   choice: ContainerdChoice | undefined;
   /** Scripts to write before the start, by path. */
   scripts: Record<string, string>;
+  /** Does not include the drop-ins. */
   config: string;
+  dropIns: DropIn[];
   environment: NodeJS.ProcessEnv;
   /** A hash of all inputs that containerd reads only at startup. */
   digest: string;
@@ -72,18 +78,21 @@ export async function containerdSetup(
     canLowerOomScore: confinement.has("CAP_SYS_RESOURCE") && !confinement.isInUserNamespace,
     canSetSysctls: !(await areSandboxSysctlsDenied(confinement, path)),
   });
+  const dropIns = settings.dropInDir === undefined ? [] : await readDropIns(settings.dropInDir);
   const inputs = [
     config,
     variables,
     (await stat(program)).mtimeMs,
     settings.wrapper !== undefined,
     parser !== undefined && scripts,
+    ...dropIns,
   ];
   return {
     program,
     choice,
     scripts,
     config,
+    dropIns,
     // Shims look for runc in PATH at each call, and so find it after Docker's package has replaced Debian's.
     environment: { ...process.env, ...variables, PATH: parser === undefined ? path : `${wrappers}:${path}` },
     digest: createHash("sha256").update(JSON.stringify(inputs)).digest("hex"),

@@ -3,6 +3,7 @@
  * works even if the PID file or the data directory has been removed.
  */
 import { readdirSync, statSync } from "node:fs";
+import { connect } from "node:net";
 import { basename, dirname, isAbsolute, join } from "node:path";
 import { canonicalPath, findExecutable } from "#lib/host/paths.ts";
 import { waitForProcessExit, commandLineOf, sendSignal, sharesNamespace } from "#lib/host/processes.ts";
@@ -62,6 +63,18 @@ export function bundlesIn(dir: string, area: "state" | "root"): string {
 
 export function isAlive(pid: number): boolean {
   return commandLineOf(pid).length > 0;
+}
+
+export function isListening(socketPath: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const socket = connect(socketPath);
+    const end = (result: boolean) => {
+      socket.destroy();
+      resolve(result);
+    };
+    socket.on("connect", () => end(true));
+    socket.on("error", () => end(false));
+  });
 }
 
 /** Containers keep running, because shims have their own process groups. */

@@ -4,8 +4,7 @@
  * outdated.
  */
 import { closeSync, existsSync, openSync } from "node:fs";
-import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
-import { connect } from "node:net";
+import { mkdir, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { FatalError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
@@ -13,9 +12,11 @@ import { readTail } from "#lib/host/file-tail.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { recordChoice } from "./choice.ts";
 import type { ContainerdChoice } from "./choice.ts";
-import type { ContainerdSettings } from "./config.ts";
+import { dropInErrorsPath, startWithValidDropIns } from "./drop-ins.ts";
+import type { DropIn } from "./drop-ins.ts";
+import type { ContainerdSettings, ContainerdSetup } from "./config.ts";
 import { containerdSetup } from "./config.ts";
-import { findDaemon, findShims, isAlive, stopDaemon } from "./processes.ts";
+import { findDaemon, findShims, isAlive, isListening, stopDaemon } from "./processes.ts";
 import { removePartialCopies } from "./snapshotter.ts";
 import { OrphanSweeper } from "./sweeper.ts";
 import { awaitRuntime } from "../cri/await-runtime.ts";
@@ -27,6 +28,8 @@ import { waitUntil } from "#lib/async/wait.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 
 export interface ContainerdOptions extends ContainerdSettings {
+  /** Holds the sandboxes' /dev/shm mounts, from the next start without pods on. Default: below DIR/state. */
+  sandboxStateDir?: string;
   logger: Logger;
   clock?: Clock;
 }
@@ -73,6 +76,7 @@ class Supervisor implements Containerd {
   #timer: Timer | undefined;
   #closed = false;
   #failures = 0;
+  #isLaunching = false;
   #restarting: Promise<void> | undefined;
 
   constructor(options: ContainerdOptions) {
@@ -120,7 +124,9 @@ class Supervisor implements Containerd {
   restartIfOutdated(): Promise<void> {
     // Stopping is enough: `#watch` detects the exit and starts containerd again.
     this.#restarting ??= this.#isUpToDate()
-      .then((isUpToDate) => (isUpToDate || this.#closed ? undefined : stopDaemon(this.#options.dir)))
+      .then((isUpToDate) =>
+        isUpToDate || this.#closed || this.#isLaunching ? undefined : stopDaemon(this.#options.dir),
+      )
       .finally(() => (this.#restarting = undefined));
     return this.#restarting;
   }
@@ -176,15 +182,43 @@ class Supervisor implements Containerd {
     for (const name of await readdir(state)) await rm(join(state, name), { recursive: true, force: true });
   }
 
+  /** A link leaves containerd's configuration unchanged, so a release without this option finds the same sandboxes. */
+  async #linkSandboxState(): Promise<void> {
+    const { dir, sandboxStateDir } = this.#options;
+    if (sandboxStateDir === undefined) return;
+    const parent = join(dir, "state", "io.containerd.grpc.v1.cri");
+    for (const path of [parent, sandboxStateDir]) await mkdir(path, { recursive: true, mode: 0o711 });
+    await symlink(sandboxStateDir, join(parent, "sandboxes")).catch(ignoreErrorCodes("EEXIST"));
+  }
+
   async #launch(): Promise<void> {
+    const { dir, logger } = this.#options;
+    const setup = await containerdSetup(this.#options, this.socket);
+    this.#isLaunching = true;
+    try {
+      const errors = await startWithValidDropIns(setup.dropIns, (dropIns) => this.#spawn(setup, dropIns));
+      if (errors.length === 0) return await rm(dropInErrorsPath(dir), { force: true });
+      for (const error of errors) logger.error("ignoring an invalid containerd drop-in file", { error });
+      await writeFile(dropInErrorsPath(dir), errors.join("\n"), { mode: 0o600 });
+      await writeFile(join(dir, "started-with"), setup.digest);
+    } finally {
+      this.#isLaunching = false;
+    }
+  }
+
+  async #spawn(setup: ContainerdSetup, dropIns: readonly DropIn[]): Promise<void> {
     const { dir, wrapper } = this.#options;
-    const { program, choice, scripts, config, environment, digest } = await containerdSetup(
-      this.#options,
-      this.socket,
-    );
+    const { program, choice, scripts, environment } = setup;
+    const config =
+      dropIns.length === 0
+        ? setup.config
+        : (await import("./merge-config.ts")).mergeConfig(setup.config, dropIns);
+    // A containerd that only tests some of the drop-ins must not be adopted.
+    const digest = dropIns.length === setup.dropIns.length ? setup.digest : "";
     await writeFile(join(dir, "config.toml"), config);
     await stopDaemon(dir);
     await this.#dropStaleState();
+    await this.#linkSandboxState();
     await removePartialCopies(dir);
     if (choice) await this.#record(choice);
     for (const [path, text] of Object.entries(scripts)) {
@@ -250,16 +284,4 @@ class Supervisor implements Containerd {
 
 function lastLogLine(log: string): string {
   return `${readTail(log, 4096).trimEnd().split("\n").at(-1)}; see ${log}`;
-}
-
-function isListening(socketPath: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect(socketPath);
-    const end = (result: boolean) => {
-      socket.destroy();
-      resolve(result);
-    };
-    socket.on("connect", () => end(true));
-    socket.on("error", () => end(false));
-  });
 }
