@@ -35,6 +35,7 @@ import {
   waitFor,
 } from "../harness/harness.ts";
 import { checkHardening } from "./hardening.ts";
+import { checkStandardContainerd } from "./standard-containerd.ts";
 import { checkMonitoring } from "../harness/monitoring.ts";
 import { checkSingleSignOn } from "../api/oidc/single-sign-on.ts";
 import { checkJavaScriptStreams } from "../clients/javascript-streams.ts";
@@ -605,6 +606,8 @@ describe("one node", { skip }, () => {
     assert.equal(await kubectl.ok(["exec", "survivor", "--", "echo", "alive"]), "alive\n");
     await kubectl.ok(["delete", "pod", "survivor"]);
   });
+
+  test("containerd has its standard paths", (t) => checkStandardContainerd(t, kubectl, dataDir));
 
   test("users log in at an identity provider", needsCurrentKubectl, (t) =>
     checkSingleSignOn(t, kubectl, home, trivet),

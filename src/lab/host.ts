@@ -33,7 +33,7 @@ import { createWatchdogPipeScript, startWatchdog } from "./watchdog.ts";
  * The directories of which each host has a private copy, in addition to `/run`. /var/lib is mounted last, because it
  * may contain the lab's directory, which the mount then hides.
  */
-const privateDirectories = ["/etc/cni", "/etc/trivet", "/opt/cni", "/var/log", "/var/lib"];
+const privateDirectories = ["/etc/cni", "/etc/containerd", "/etc/trivet", "/opt/cni", "/var/log", "/var/lib"];
 
 export function diskOf(lab: LabState, host: HostState): string {
   return join(lab.dir, "hosts", host.name);
@@ -61,6 +61,9 @@ export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
   const plugins = findCniPlugins();
   if (plugins?.startsWith("/opt/cni/"))
     await cp(plugins, join(disk, plugins), { recursive: true, force: false });
+  const registries = "/etc/containerd/certs.d";
+  if (existsSync(registries))
+    await cp(registries, join(disk, registries), { recursive: true, force: false, dereference: true });
   await mountDisk(lab, host, join(disk, "var/lib"));
   await writeHostsFile(lab, host);
   // The machine's name servers are unreachable from the host, so queries to them would only time out.

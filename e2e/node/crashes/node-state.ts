@@ -12,7 +12,7 @@ const ctr = `ctr --address ${data}/containerd/c.sock --namespace k8s.io`;
 const cri = "io.containerd.grpc.v1.cri";
 const runtimeDirectories = [
   `${data}/containerd/root/io.containerd.snapshotter.v1.overlayfs/snapshots`,
-  `${data}/containerd/*/${cri}/containers ${data}/containerd/*/${cri}/sandboxes`,
+  `${data}/containerd/*/${cri}/containers ${data}/containerd/*/${cri}/sandboxes/`,
   `${data}/containerd/*/io.containerd.runtime.v2.task/k8s.io`,
   "/run/containerd/runc/k8s.io",
 ];

@@ -14,6 +14,7 @@ import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { isStatic } from "#node/kubelet/plan/static-pod.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { verifyNodeByReview } from "#cluster/pki/certificate-review.ts";
+import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { writeSandboxState } from "#cluster/state/sandbox-state.ts";
 import type { SandboxState } from "#cluster/state/sandbox-state.ts";
@@ -27,7 +28,11 @@ import { equalJson } from "#lib/base/json.ts";
 import type { AgentOptions } from "#node/kubelet/options.ts";
 import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { upgradeProtocol, acceptUpgrade } from "#ops/upgrade/endpoint.ts";
-import { prepareImages, startContainerRuntime } from "#ops/service/container-runtime.ts";
+import {
+  applyContainerdLayout,
+  prepareImages,
+  startContainerRuntime,
+} from "#ops/service/container-runtime.ts";
 import { applyHostSettings } from "#ops/service/host-settings.ts";
 import { nodePaths, imageSharingPaths } from "#cluster/state/paths.ts";
 import { leaseTimes } from "#node/kubelet/lease-times.ts";
@@ -44,7 +49,6 @@ import { volumeStreams } from "#storage/backup/on-demand.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
 import { type NodeCni, prepareCni } from "#network/cni/node-cni.ts";
-import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { movableDns } from "#network/dns/movable.ts";
 import type { MovableDns } from "#network/dns/movable.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
@@ -81,6 +85,7 @@ export interface NodeComponentsOptions extends NodeContext, Pick<AgentOptions, "
 
 /** The index of the DNS Service's address in the Service CIDR. */
 const dnsServiceIndex = 10;
+const standardHealthzPort = 10_248;
 
 export interface NodeComponents {
   /** Idempotent. Resolves when the kubelet, its connections and its pods' tokens use these keys. */
@@ -111,6 +116,7 @@ export async function startNodeComponents(options: NodeComponentsOptions): Promi
   );
   await applyHostSettings(logger);
   const containerd = lifecycle.add("containerd supervisor", await startContainerRuntime(paths, logger));
+  lifecycle.add("containerd's standard paths", await applyContainerdLayout(containerd, paths, logger));
   await prepareImages(containerd, paths, logger);
   const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
   const client = createComponentClient(system.transport, system.program, metrics.proxy);
@@ -217,6 +223,7 @@ function startKubelet(
     clusterDomain: settings.clusterDomain,
     onSandboxProbe: (problem) => recordSandboxState(node, problem === undefined ? undefined : { problem }),
     fencing: node.fencing,
+    settings: readHostLayout(paths.dataDir) === "standard" ? { healthzPort: standardHealthzPort } : {},
     settingsFile: readNodeSettings(paths.dataDir)["kubelet-config"],
     shutdown: {
       prepare: () => node.cni.close().then(node.beforeShutdown),

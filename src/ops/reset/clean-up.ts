@@ -28,6 +28,8 @@ import { removePluginSockets, cleanUpVolumes } from "#node/volumes/cleanup.ts";
 import { keyPath } from "#network/wireguard/keys.ts";
 import { removeMesh } from "#network/wireguard/mesh.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
+import { StandardContainerdPaths } from "#ops/service/containerd-paths.ts";
+import { removeCrictlConfig } from "#ops/service/crictl-config.ts";
 import { removeHostSettings } from "#ops/service/host-settings.ts";
 import { stopPods } from "./stop-pods.ts";
 import type { AddonTeardown } from "./stop-pods.ts";
@@ -57,6 +59,10 @@ export async function cleanUp(
   const agentPaths = new AgentPaths(paths.agent, paths.podLogs, "/var/log");
   const uids = entriesOf(agentPaths.pods).map(({ name }) => name);
   await runBestEffort("stopping pods", report, () => stopPods(dataDir, "abrupt", addons, report));
+  await runBestEffort("removing containerd's paths", report, () =>
+    new StandardContainerdPaths(paths).remove(),
+  );
+  await runBestEffort("removing crictl's settings", report, () => removeCrictlConfig(paths.containerdSocket));
   // Skip the network cleanup if the node never set up its network.
   const hasWireGuard = existsSync(keyPath(dataDir));
   if (hasWireGuard || [paths.cniData, paths.cniConf, paths.lentPlugins].some((path) => existsSync(path))) {

@@ -22,6 +22,7 @@ import { VolumeLayout } from "#node/volumes/layout.ts";
 import { removeWithMounts, unmountInside } from "#node/volumes/mounts.ts";
 import { detachVolumes } from "#node/volumes/cleanup.ts";
 import { startContainerRuntime } from "#ops/service/container-runtime.ts";
+import { StandardContainerdPaths } from "#ops/service/containerd-paths.ts";
 import { createLogger } from "#lib/host/logger.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
@@ -67,6 +68,9 @@ export async function stopPods(
   );
   await runBestEffort("removing pod directories", report, () => directories.removeAll());
   await runBestEffort("stopping shared volumes", report, () => addons.stopSharedVolumes(dataDir));
+  await runBestEffort("releasing containerd's paths", report, () =>
+    new StandardContainerdPaths(paths).unmount(),
+  );
   if (mode === "abrupt") return;
   await runBestEffort("detaching volumes", report, async () => {
     await detachVolumes(new VolumeLayout(hostKubeletDir, paths.agent));

@@ -11,6 +11,9 @@ import { discardLostContent } from "#node/kubelet/images/lost-content.ts";
 import { qualifyShortNames } from "#node/kubelet/images/short-names.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
+import { readHostLayout } from "#cluster/state/host-layout.ts";
+import { StandardContainerdPaths } from "./containerd-paths.ts";
+import { addCrictlConfig, removeCrictlConfig } from "./crictl-config.ts";
 import { inContainerdScope } from "./systemd-units.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import { removeTornFiles } from "#network/cni/cni-state.ts";
@@ -39,9 +42,38 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
       : { cniConfDir: paths.cniConf }),
     runtimes: readNodeSettings(paths.dataDir).runtimes,
     environmentFile,
+    ...(readHostLayout(paths.dataDir) === "standard" && {
+      dropInDir: "/etc/containerd/conf.d",
+      sandboxStateDir: new StandardContainerdPaths(paths).sandboxStateDir,
+    }),
     ...(unit === undefined ? {} : { wrapper: () => inContainerdScope(unit, randomBytes(4).toString("hex")) }),
     logger,
   });
+}
+
+/** Takes or gives up containerd's standard paths, according to the layout. The node also works without them. */
+export async function applyContainerdLayout(
+  containerd: Containerd,
+  paths: NodePaths,
+  logger: Logger,
+): Promise<{ close(): Promise<void> }> {
+  const standard = new StandardContainerdPaths(paths);
+  const warn = (error: unknown) =>
+    logger.warn("failed to apply the host layout to containerd", { error: String(error) });
+  try {
+    if (readHostLayout(paths.dataDir) === "standard") {
+      await addCrictlConfig(containerd.socket).catch(warn);
+      // Installers restart containerd.service after they write a drop-in.
+      await standard.claim(logger, () => void containerd.restartIfOutdated().catch(warn));
+    } else {
+      await standard.unmount();
+      removeCrictlConfig(containerd.socket);
+    }
+  } catch (error) {
+    warn(error);
+    await standard.close().catch(warn);
+  }
+  return standard;
 }
 
 /** Must finish before any pod starts. */

@@ -7,12 +7,17 @@ import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { warning } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { cniLayoutProblems } from "./cni-checks.ts";
+import { containerdLayoutProblems } from "./containerd-checks.ts";
 
 /** The node claims its paths when it starts, so call this afterwards. */
 export async function layoutProblems(dataDir: string): Promise<(Problem | Note)[]> {
   if (readIdentity(dataDir)?.role === "witness") return [];
   if (readHostLayout(dataDir) === "private") return cniLayoutProblems(dataDir);
-  return [...kubeletDirectoryProblems(), ...cniLayoutProblems(dataDir)];
+  return [
+    ...kubeletDirectoryProblems(),
+    ...cniLayoutProblems(dataDir),
+    ...(await containerdLayoutProblems(dataDir)),
+  ];
 }
 
 function* kubeletDirectoryProblems(): Generator<Problem | Note> {

@@ -1,0 +1,22 @@
+/** Points crictl to the node's own socket, which also works next to Docker and while the node is stopped. */
+import { existsSync } from "node:fs";
+import { readIfExists, removeDurably, writeFileAtomic } from "#lib/host/files.ts";
+import { findExecutable, labWatchdogPath } from "#lib/host/paths.ts";
+
+const path = "/etc/crictl.yaml";
+
+/** Never replaces a file. Writes none next to another kubelet, or on a lab host, which shares /etc with its machine. */
+export async function addCrictlConfig(socket: string): Promise<void> {
+  if (existsSync(path) || existsSync(labWatchdogPath) || findExecutable("kubelet") !== undefined) return;
+  await writeFileAtomic(path, configFor(socket), { mode: 0o644 });
+}
+
+export function removeCrictlConfig(socket: string): void {
+  if (readIfExists(path) === configFor(socket)) removeDurably(path);
+}
+
+function configFor(socket: string): string {
+  return `# Written by Trivet. "trivet reset" removes this file unless you change it.
+runtime-endpoint: ${JSON.stringify(`unix://${socket}`)}
+`;
+}
