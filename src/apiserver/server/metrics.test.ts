@@ -68,6 +68,16 @@ test("open watches and their events are counted", async () => {
   assert.ok(!(await get({ name: "admin", groups: ["system:masters"] })).text.includes("longrunning"));
 });
 
+test("only requests for resources count towards the latency objective", async (t) => {
+  const handler = async () => ({ status: 200, headers: {}, body: Buffer.alloc(0) });
+  t.after(api.addRoute({ prefix: "/long-poll", handler }));
+  await api.handler({ ...request("/long-poll", ""), method: "POST" });
+  const { text } = await get({ name: "admin", groups: ["system:masters"] });
+  assert.match(text, /^apiserver_request_duration_seconds_count\{.*scope="",.*verb="POST"/m);
+  assert.match(text, /^apiserver_request_sli_duration_seconds_count\{.*scope="resource"/m);
+  assert.doesNotMatch(text, /^apiserver_request_sli_duration_seconds_count\{.*scope=""/m);
+});
+
 test("a request that times out is counted as terminated", async () => {
   const late = await api.handler(request("/api/v1/namespaces", "resourceVersion=999999&timeout=1ms"));
   assert.equal(late.status, 504);

@@ -118,10 +118,11 @@ export class RequestMeter {
       },
       {
         name: "apiserver_request_sli_duration_seconds",
-        help: "Request latency in seconds, excluding streams and dry runs.",
+        help: "Latency of resource requests in seconds, excluding streams and dry runs.",
         type: "histogram",
+        // Trivet's own routes have no scope. Some are slow by design, such as the long poll of the registry's standby.
         samples: all.flatMap(({ labels: { dry_run: dryRun, ...rest }, durations }) =>
-          dryRun !== "" || durations.isEmpty ? [] : durations.samples(rest),
+          dryRun !== "" || rest["scope"] === "" || durations.isEmpty ? [] : durations.samples(rest),
         ),
       },
       {
