@@ -1,5 +1,6 @@
 /** Builds the list of admission plugins, in upstream's order. */
 import type { Backend } from "#lib/backend/backend.ts";
+import type { Metrics } from "#lib/base/metrics.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { WatchHub } from "#apiserver/registry/cache/watch-hub.ts";
@@ -42,6 +43,7 @@ export function admissionPlugins(options: {
   clock: Clock;
   client: WebhookClient;
   logger: Logger;
+  metrics: Metrics;
   extra: readonly AdmissionPlugin[];
 }): AdmissionPlugin[] {
   const { registry, hub, random, authorizer } = options;

@@ -1,5 +1,6 @@
 /** Latency metrics for admission plugins and steps, with kube-apiserver's names and labels. */
 import { type MetricFamily, Histogram } from "#lib/base/exposition.ts";
+import { Metrics } from "#lib/base/metrics.ts";
 import type { Clock } from "#lib/base/ports.ts";
 
 /** Upper bounds in seconds. */
@@ -13,6 +14,8 @@ type Outcomes = readonly [passed: Histogram, rejected: Histogram];
 type PluginDurations = Map<string, Outcomes>;
 
 export class AdmissionMetrics {
+  /** The metrics that plugins register themselves. */
+  readonly ofPlugins = new Metrics();
   readonly #clock: Clock;
   /**
    * Keyed by operation. The maps are nested to avoid building a key for each of some thirty plugin calls per request.
@@ -48,6 +51,7 @@ export class AdmissionMetrics {
       ),
     );
     return [
+      ...this.ofPlugins.families(),
       {
         name: "apiserver_admission_controller_admission_duration_seconds",
         help: "Latency of each admission plugin, in seconds.",

@@ -55,6 +55,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
   const store = new ObjectStore(backend, hub);
   const balancer = new Balancer(options.machines);
   const webhooks = new WebhookClient(registry, balancer);
+  const admissionMeter = new AdmissionMetrics(clock);
   const plugins = admissionPlugins({
     registry,
     hub,
@@ -65,9 +66,9 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     clock,
     client: webhooks,
     logger,
+    metrics: admissionMeter.ofPlugins,
     extra: options.extraAdmission ?? [],
   });
-  const admissionMeter = new AdmissionMetrics(clock);
   const core: ApiCore = {
     backend,
     clock,

@@ -3,6 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { after, afterEach, before, test } from "node:test";
+import { serverUser } from "#apiserver/auth/authenticate.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { clientOf, patchResponse, startHookServer } from "./hook-server.test-support.ts";
@@ -544,4 +545,34 @@ test("a policy's expressions can use the authorizer, and see the API version tha
   assert.match(rejected.body.message, /denied request: scaling requires access to secrets$/);
   assert.equal((await call("POST", path, object)).status, 201);
   await call("DELETE", `${group}/validatingadmissionpolicybindings/p`);
+});
+
+test("metrics count each webhook's calls, denials and failures", async () => {
+  server.on("/allows", () => ({ allowed: true }));
+  server.on("/denies", () => ({ allowed: false, status: { code: 422 } }));
+  const clientConfig = { url: `https://127.0.0.1:${server.port}/untrusted` };
+  await configure("Mutating", "m", { allows: {}, optional: { clientConfig, failurePolicy: "Ignore" } });
+  await configure("Validating", "v", { denies: {}, required: { clientConfig } });
+  await call("POST", configMaps, configMap("metered"));
+  const { body } = await api.handler({
+    method: "GET",
+    path: "/metrics",
+    query: "",
+    headers: {},
+    body: Buffer.alloc(0),
+    signal: new AbortController().signal,
+    user: serverUser,
+  });
+  const text = Buffer.from(body as Uint8Array)
+    .toString()
+    .replaceAll(".hooks.example.com", "");
+  for (const series of [
+    'request_total{code="200",name="allows",operation="CREATE",rejected="false",type="admit"}',
+    'request_total{code="503",name="optional",operation="CREATE",rejected="false",type="admit"}',
+    'fail_open_count{name="optional",type="admit"}',
+    'admission_duration_seconds_count{name="denies",operation="CREATE",rejected="true",type="validating"}',
+    'rejection_count{error_type="no_error",name="denies",operation="CREATE",rejection_code="422",type="validating"}',
+    'rejection_count{error_type="calling_webhook_error",name="required",operation="CREATE",rejection_code="503",type="validating"}',
+  ])
+    assert.ok(text.includes(`\napiserver_admission_webhook_${series} 1\n`), series);
 });

@@ -2,7 +2,9 @@
  * Matches one admission webhook against a request and calls it. The caller handles a failed call according to the
  * webhook's failurePolicy.
  */
-import type { Random } from "#lib/base/ports.ts";
+import { stopwatch } from "#lib/base/metrics.ts";
+import type { Metrics } from "#lib/base/metrics.ts";
+import type { Clock, Random } from "#lib/base/ports.ts";
 import type { WebhookClientConfig } from "#kube/kinds/types/admissionregistration-v1.d.ts";
 import type { AdmissionRequest } from "../admission.ts";
 import { conditionsHold, convertRequest, requestContext } from "../expressions.ts";
@@ -23,6 +25,8 @@ import { auditWebhookResponse } from "./audit-annotations.ts";
 import type { MatchingHook } from "./hook-index.ts";
 import { WebhookError } from "#apiserver/webhook/webhook-response.ts";
 import type { WebhookClient } from "./webhook-client.ts";
+import { webhookMeter } from "./webhook-meter.ts";
+import type { WebhookCall } from "./webhook-meter.ts";
 import { newUid } from "#lib/base/uid.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 
@@ -33,6 +37,11 @@ const maxResponseBytes = 8 * 1024 * 1024;
 /** The webhook call failed or returned an invalid response. */
 export class HookFailure extends Error {
   override name = "HookFailure";
+
+  /** The HTTP status of an unsuccessful response, or else 503. */
+  get code(): number {
+    return (this.cause instanceof WebhookError ? this.cause.status : undefined) ?? 503;
+  }
 }
 
 export interface HookCallerOptions {
@@ -40,13 +49,17 @@ export interface HookCallerOptions {
   authorizer: Authorizer;
   client: WebhookClient;
   random: Random;
+  clock: Clock;
+  metrics: Metrics;
 }
 
 export class HookCaller {
   readonly #options: HookCallerOptions;
+  readonly #record: (call: WebhookCall) => void;
 
   constructor(options: HookCallerOptions) {
     this.#options = options;
+    this.#record = webhookMeter(options.metrics);
   }
 
   /**
@@ -73,7 +86,26 @@ export class HookCaller {
   }
 
   /** Throws WebhookRejection if the webhook denies the request, and HookFailure if there is no valid response. */
-  async call(
+  async call(hook: MatchingHook, matched: MatchedRequest, mutating: boolean): Promise<AdmissionResponse> {
+    const { name, failurePolicy } = hook.webhook;
+    const { operation } = matched.request;
+    const type = mutating ? "admit" : "validating";
+    const seconds = stopwatch(this.#options.clock);
+    const record = (outcome: WebhookCall["outcome"], code: number): void =>
+      this.#record({ name, type, operation, outcome, code, seconds: seconds() });
+    try {
+      const response = await this.#review(hook, matched, mutating);
+      record("allowed", 200);
+      return response;
+    } catch (error) {
+      if (error instanceof WebhookRejection) record("denied", error.code);
+      if (error instanceof HookFailure)
+        record(failurePolicy === "Ignore" ? "failed open" : "failed", error.code);
+      throw error;
+    }
+  }
+
+  async #review(
     { webhook }: MatchingHook,
     matched: MatchedRequest,
     mutating: boolean,
