@@ -72,6 +72,7 @@ const expectedSeries: Readonly<Record<string, readonly string[]>> = {
     "kubelet_certificate_manager_client_expiration_renew_errors",
     "kubelet_server_expiration_renew_errors",
     "storage_operation_duration_seconds_bucket operation_name volume_plugin le",
+    "storage_operation_errors_total operation_name volume_plugin",
     'volume_manager_total_volumes state="actual_state_of_world"',
     'volume_manager_total_volumes state="desired_state_of_world"',
     ...["available_bytes", "capacity_bytes", "used_bytes", "inodes", "inodes_free", "inodes_used"].map(
@@ -85,6 +86,7 @@ const expectedSeries: Readonly<Record<string, readonly string[]>> = {
     ...["working_set_bytes", "rss", "cache", "swap"].map(
       (name) => `container_memory_${name} ${containerLabels}`,
     ),
+    `container_oom_events_total ${containerLabels}`,
     ...["receive", "transmit"].flatMap((direction) =>
       ["bytes", "packets", "packets_dropped"].map(
         (name) => `container_network_${direction}_${name}_total namespace pod`,

@@ -60,6 +60,7 @@ async function cgroupMetrics(): Promise<Metric[]> {
     "cpu.stat": "nr_periods 1\nnr_throttled 1\nthrottled_usec 1\n",
     "memory.stat": "file 1\n",
     "memory.swap.current": "1\n",
+    "memory.events": "oom_kill 1\n",
     "io.stat": "8:0 rbytes=1 wbytes=1 rios=1 wios=1\n",
   };
   const counts = await cgroupCounts(2, async (_controller, file) => files[file] ?? pressure);

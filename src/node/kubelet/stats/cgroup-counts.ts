@@ -1,4 +1,4 @@
-/** Reads the cgroup counters that the runtime does not report: CPU throttling, page cache, swap and disk I/O. */
+/** Reads the cgroup counters that the runtime does not report: CPU throttling, page cache, swap, OOM kills and disk I/O. */
 import { readlink } from "node:fs/promises";
 import { basename } from "node:path";
 import { readCgroupPsi, numberOf, swapBytes } from "./cgroup-usage.ts";
@@ -24,6 +24,10 @@ export async function cgroupCounts(version: 1 | 2, read: CgroupFiles): Promise<C
       : numberOf(cpu, "throttled_time") / 1e9,
     memory_cache: numberOf(memory, isV2 ? "file" : "total_cache"),
     memory_swap: await swapBytes(version, read),
+    oom_events_total: numberOf(
+      await read("memory", isV2 ? "memory.events" : "memory.oom_control"),
+      "oom_kill",
+    ),
     ...(isV2 && (await psiCounts(read))),
   };
   const disks = isV2

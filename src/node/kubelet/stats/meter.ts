@@ -84,6 +84,8 @@ export class AgentMeter {
       const status = hasFailed ? "fail-unknown" : "success";
       const labels = { operation_name: operation, status, volume_plugin: plugin };
       this.#series.mounts(labels).observe(seconds());
+      this.#series.failedMounts({ operation_name: operation, volume_plugin: plugin }).value +=
+        Number(hasFailed);
     };
   }
 
@@ -121,6 +123,7 @@ function registerMetrics(metrics: Metrics) {
       "Duration of volume operations.",
       storageBounds,
     ),
+    failedMounts: metrics.counter("storage_operation_errors_total", "Number of failed volume operations."),
     csiCalls: metrics.histogram("csi_operations_seconds", "Duration of CSI calls.", storageBounds),
   };
 }
