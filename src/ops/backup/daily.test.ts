@@ -55,8 +55,11 @@ test("failures keep the earlier backups, are retried less and less often, and ap
   await checkAt(daily, "02T09", "04T09");
   assert.deepEqual(await stored(), ["01T09"]);
   assert.match(statusOf(daily), /^note: the daily backup failed: full\nnote: there is no recent backup$/m);
+  assert.match(daily.metrics(), /^trivet_backup_daily_failing 1$/m);
+  assert.ok(daily.metrics().includes(`success_timestamp_seconds ${timeOf("01T09") / 1000}\n`));
   node.isFull = false;
   await checkAt(daily, "04T10");
+  assert.match(daily.metrics(), /^trivet_backup_daily_failing 0$/m);
   assert.deepEqual(node.delaysMinutes, [10, 10, 20, 40, 10]);
   assert.match(statusOf(daily), /^last backup: 0s ago, .*\nnote: no automatic backup leaves the machine/m);
 });
@@ -66,6 +69,7 @@ test("nothing is taken while daily backups are off, not even for a rotation", as
   const daily = start({ isEnabled: () => false });
   await daily.check({ force: true });
   assert.deepEqual(node.jobs, []);
+  assert.equal(daily.metrics(), "");
   assert.match(statusOf(daily), /^note: no recent backup is known, and none is scheduled/);
 });
 

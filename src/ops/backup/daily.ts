@@ -5,6 +5,7 @@
 import { readdir } from "node:fs/promises";
 import { backoffMs } from "#lib/base/backoff.ts";
 import { errorMessage } from "#lib/base/errors.ts";
+import { formatExposition, gauge } from "#lib/base/exposition.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import type { Trust } from "#cluster/pki/trust.ts";
@@ -57,6 +58,22 @@ export class DailyBackups {
       ...(last && { last: { name: last.name, time: new Date(last.timeMs).toISOString() } }),
       ...(this.#failed && { error: this.#failed.error }),
     };
+  }
+
+  metrics(): string {
+    if (!this.#options.isEnabled()) return "";
+    return formatExposition([
+      gauge(
+        "trivet_backup_daily_failing",
+        "1 if this node's last daily backup failed.",
+        this.#failed ? 1 : 0,
+      ),
+      gauge(
+        "trivet_backup_daily_last_success_timestamp_seconds",
+        "Time of this node's newest daily backup; 0 if there is none.",
+        (this.#last?.timeMs ?? 0) / 1000,
+      ),
+    ]);
   }
 
   /** Takes a backup if one is due, or regardless of that with `force`. Never rejects. */

@@ -69,7 +69,7 @@ export function startBackups(
       const backups = loaded?.controller.status();
       return { ...(backups && { backups }), dailyBackups: daily.status() };
     },
-    metrics: () => loaded?.controller.metrics() ?? "",
+    metrics: () => daily.metrics() + (loaded?.controller.metrics() ?? ""),
     async useNewKeys() {
       await (await controller())?.reseal();
       void daily.check({ force: true });

@@ -134,6 +134,11 @@ function trivetFamilies(meter: ReplicaMeter, { status, threadActiveSeconds }: Re
       perMember(({ replicating }) => Number(replicating ?? -1)).filter(({ value }) => value >= 0),
     ),
     gauge(
+      "trivet_replica_member_flush_seconds",
+      "Median duration of a member's latest log flushes, in steps of 50 ms. Absent below 50 ms.",
+      perMember(({ flushMs = 0 }) => flushMs / 1000).filter(({ value }) => value > 0),
+    ),
+    gauge(
       "trivet_replica_member_role",
       "1 for the role that a member has.",
       members.map(({ name, id, role }) => ({ labels: { member: name, id, role }, value: 1 })),
