@@ -85,7 +85,7 @@ const alternatives: ReadonlyMap<string, string> = new Map([
   ...each("kata kwasm", 'install the runtime on each node, and add it with "trivet up --runtimes"'),
   ...each(
     "observability prometheus",
-    chart("kube-prometheus-stack", "prometheus-community.github.io/helm-charts", "observability"),
+    `${chart("kube-prometheus-stack", "prometheus-community.github.io/helm-charts", "observability", " -f FILE")}, where FILE is docs/kube-prometheus-stack.yaml in Trivet's installation`,
   ),
   ...each(
     `ambassador argocd cloudnative-pg dashboard-ingress easyhaproxy falco fluentd gopaddle inaccel istio jaeger keda
