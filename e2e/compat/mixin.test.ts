@@ -13,6 +13,7 @@ import { startProgram } from "../../scripts/test-programs/conda.ts";
 import { skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { workload } from "../harness/monitoring.ts";
+import { Prometheus } from "./monitoring/prometheus.ts";
 import { publicFiles, readProjects } from "./upstream/manifests/projects.ts";
 
 interface Rule {
@@ -24,8 +25,9 @@ interface Rule {
 const files = publicFiles().filter((file) => file.includes("kube-prometheus"));
 const skip = skipUnlessSlow || (!clients.isInstalled && needs.condaForge) || skipUnlessExternalTestdata;
 const address = "127.0.0.1:9090";
+const prometheus = new Prometheus(address);
 
-/** Matches metrics of kube-state-metrics and node-exporter, which are not available as packages. */
+/** Matches metrics of kube-state-metrics and node-exporter, which only monitoring/stack.test.ts runs. */
 const externalMetrics = /\b(kube|node)_(?!pod_info\b)\w+\b(?!:)|\bnode:/;
 /** Series that are expected to be empty. A healthy node returns no 3xx or 5xx; docs/operate/monitoring.md explains the rest. */
 const expectedEmpty =
@@ -68,9 +70,9 @@ test("kubernetes-mixin queries return data, and no alert fires", { skip }, async
     ],
   });
   const flags = { "config.file": config, "storage.tsdb.path": directory, "web.listen-address": address };
-  const prometheus = startProgram(clients.path("prometheus"), directory, flags);
+  const server = startProgram(clients.path("prometheus"), directory, flags);
   t.after(async () => {
-    await prometheus.close();
+    await server.close();
     rmSync(directory, { recursive: true });
   });
   await kubectl.apply(...workload("/var/lib"));
@@ -86,20 +88,16 @@ test("kubernetes-mixin queries return data, and no alert fires", { skip }, async
   t.diagnostic(`${rules.length} rules, ${empty.length} queries`);
   await waitFor("data for every query", async () => {
     await kubectl.ok(["create", "-f", "-"], JSON.stringify(shortPod));
-    const results = await Promise.all(empty.map(query));
+    const results = await Promise.all(empty.map((each) => prometheus.query(each)));
     empty = empty.filter((_, index) => results[index]!.length === 0);
     return empty.length === 0;
   }).catch((cause: unknown) => {
     throw new Error(`queries without data:\n${empty.join("\n")}`, { cause });
   });
-  assert.deepEqual(await query("up == 0"), []);
-  const { groups } = await prometheusGet<{ groups: { rules: { lastError?: string }[] }[] }>("rules");
-  assert.deepEqual(
-    groups[0]!.rules.filter(({ lastError }) => lastError),
-    [],
-  );
+  assert.deepEqual(await prometheus.query("up == 0"), []);
+  assert.deepEqual(await prometheus.ruleErrors(), []);
   for (const { alert, expr } of rules.filter((each) => each.alert && !externalMetrics.test(each.expr)))
-    assert.deepEqual(await query(expr), [], `${alert} is firing`);
+    assert.deepEqual(await prometheus.query(expr), [], `${alert} is firing`);
 });
 
 /** Creating this pod produces scheduler metrics. */
@@ -126,21 +124,4 @@ function selectorsOf(expression: string): string[] {
   return [...text.matchAll(/"[^"]*"|\b(up|[\w:]+_[\w:]+)\b(?![\w:]|\s*\()\s*(\{[^}]*\})?/g)]
     .filter(([, name]) => name !== undefined && !name.startsWith("group_"))
     .map(([, name, labels = ""]) => name + labels.replaceAll(/\s+/g, ""));
-}
-
-/** Runs a query and returns the series whose value is not NaN. */
-async function query(expression: string): Promise<unknown[]> {
-  const { result } = await prometheusGet<{ result: { value: [number, string] }[] }>(
-    `query?query=${encodeURIComponent(expression)}`,
-  );
-  return result.filter(({ value }) => value[1] !== "NaN");
-}
-
-async function prometheusGet<T>(path: string): Promise<T> {
-  const { data, error } = (await (await fetch(`http://${address}/api/v1/${path}`)).json()) as {
-    data: T;
-    error?: string;
-  };
-  assert.equal(error, undefined);
-  return data;
 }

@@ -7,4 +7,5 @@ export const needs = {
   currentKubectl: "needs kubectl 1.32 or later: put kubectl or micromamba on PATH",
   address: "needs an IPv4 address other than loopback: connect the host to a network",
   externalTestdata: "needs other projects' test files: set TRIVET_EXTERNAL_TESTDATA (see testdata/README.md)",
+  monitoringStack: "needs a chart and its images: set TRIVET_MONITORING_STACK (see testdata/README.md)",
 } as const;
