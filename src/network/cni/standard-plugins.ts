@@ -6,6 +6,7 @@ import { constants, existsSync, lstatSync, mkdirSync, renameSync, rmSync, statSy
 import { chmod, copyFile, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import * as v from "valibot";
+import { equalJson } from "#lib/base/json.ts";
 import { parseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import { flushPath } from "#lib/host/flush.ts";
@@ -28,6 +29,8 @@ export interface StandardPluginsOptions {
 }
 
 const detailsSchema = v.object({
+  /** The archive's uninstaller recognizes its nodes by these. */
+  sourceDirectories: v.exactOptional(v.array(v.string())),
   /** Innermost first. */
   createdDirectories: v.array(v.string()),
   /** By name. A source with another stamp has been updated, and a copy with another stamp is no longer Trivet's. */
@@ -73,7 +76,7 @@ export class StandardPlugins {
   }
 
   async #sync(): Promise<void> {
-    const { recordPath, directories } = this.#options;
+    const { recordPath, directories, sourceDirectories } = this.#options;
     const [names, details] = [this.#readNames(), this.#readDetails()];
     const due: [name: string, source: string][] = [];
     const outdated: string[] = [];
@@ -91,8 +94,10 @@ export class StandardPlugins {
       due.push([name, source]);
     }
     const missing = Object.values(directories).flatMap(missingDirectories);
-    if (due.length + missing.length === 0 && existsSync(recordPath)) return;
+    const isRecorded = existsSync(recordPath) && equalJson(details.sourceDirectories, sourceDirectories);
+    if (due.length + missing.length === 0 && isRecorded) return;
 
+    details.sourceDirectories = [...sourceDirectories];
     details.createdDirectories = [...new Set([...missing, ...details.createdDirectories])];
     writeFileAtomicSync(`${recordPath}.json`, JSON.stringify(details));
     for (const path of Object.values(directories)) mkdirSync(path, { recursive: true, mode: 0o755 });
