@@ -212,6 +212,7 @@ test("leftovers never take over, and a reset puts them back", async (t) => {
   host.write("etc/net.d/00-multus.conf", { type: "multus-shim", clusterNetwork: `/host/${standardFile}` });
   const untouched = ["10-calico.conflist", "10-flannel.conflist", "87-podman.conflist"];
   for (const name of ["05-cilium.conflist", ...untouched]) host.write(`etc/net.d/${name}`, network(name));
+  host.write(`${standardFile}.backup`, network("edited"));
   host.write("opt/bin/bridge", plugin("0.3.1"));
   host.write("opt/bin/portmap", plugin("1.0.0", "1.1.0"));
   symlinkSync("/nonexistent", host.path("opt/bin/macvlan"));

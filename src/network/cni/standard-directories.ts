@@ -97,8 +97,8 @@ export async function releaseStandardDirectories(
 }
 
 function removeOwnFiles(directory: string): void {
-  for (const name of fileNamesIn(directory))
-    if (Object.values(ownFileNames).some((own) => name.includes(own))) rmSync(join(directory, name));
+  for (const name of Object.values(ownFileNames))
+    for (const suffix of ["", ".cilium_bak"]) rmSync(join(directory, name + suffix), { force: true });
 }
 
 /** Returns its data directory. */
