@@ -13,6 +13,7 @@ import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 import { removeLogsExcept } from "#node/kubelet/log-directories.ts";
 import { AgentPaths, hostKubeletDir } from "#node/kubelet/paths.ts";
+import { PodDirectories } from "#node/kubelet/volumes/pod-directories.ts";
 import { removeBalancer } from "#network/load-balancer/start.ts";
 import { ownMounts } from "./data-directory.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
@@ -56,7 +57,7 @@ export async function cleanUp(
   report: (detail: string) => void,
 ): Promise<void> {
   const paths = nodePaths(dataDir);
-  const agentPaths = new AgentPaths(paths.agent, paths.podLogs, "/var/log");
+  const agentPaths = new AgentPaths(paths.agent, paths.podLogs, "/var/log", hostKubeletDir);
   const uids = entriesOf(agentPaths.pods).map(({ name }) => name);
   await runBestEffort("stopping pods", report, () => stopPods(dataDir, "abrupt", addons, report));
   await runBestEffort("removing containerd's paths", report, () =>
@@ -78,6 +79,7 @@ export async function cleanUp(
   await runBestEffort("removing CNI files", report, () => releaseStandardDirectories(paths));
   if (existsSync(paths.agent)) await runBestEffort("removing cgroups", report, () => removeCgroups(uids));
   await runBestEffort("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
+  await runBestEffort("removing pod directories", report, () => new PodDirectories(agentPaths).removeAll());
   const layout = new VolumeLayout(hostKubeletDir, paths.agent);
   await runBestEffort("unmounting volumes", report, () => cleanUpVolumes(layout));
   if (findNodeSharing("mnt") === undefined) {

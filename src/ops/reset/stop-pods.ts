@@ -13,6 +13,7 @@ import {
   stopDaemon,
 } from "#node/kubelet/containerd/processes.ts";
 import { formatGrpcError, RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
+import { removeCpuManagerState } from "#node/kubelet/hardware/cpu-manager-state.ts";
 import { AgentPaths, hostKubeletDir } from "#node/kubelet/paths.ts";
 import { stopSandboxes } from "#node/kubelet/shutdown/without-agent.ts";
 import { PodDirectories } from "#node/kubelet/volumes/pod-directories.ts";
@@ -63,15 +64,18 @@ export async function stopPods(
   await killShims(paths.containerdSocket);
   for (const path of networks)
     await runBestEffort("removing a pod's network", report, () => removeWithMounts(path));
-  const directories = new PodDirectories(
-    new AgentPaths(paths.agent, paths.podLogs, undefined, hostKubeletDir),
-  );
-  await runBestEffort("removing pod directories", report, () => directories.removeAll());
   await runBestEffort("stopping shared volumes", report, () => addons.stopSharedVolumes(dataDir));
   await runBestEffort("releasing containerd's paths", report, () =>
     new StandardContainerdPaths(paths).unmount(),
   );
   if (mode === "abrupt") return;
+  await runBestEffort("releasing the kubelet directory", report, async () => {
+    await new PodDirectories(
+      new AgentPaths(paths.agent, paths.podLogs, undefined, hostKubeletDir),
+    ).removeAll();
+    // Upstream's kubelet does not start if the file names another policy than its own.
+    removeCpuManagerState(hostKubeletDir);
+  });
   await runBestEffort("detaching volumes", report, async () => {
     await detachVolumes(new VolumeLayout(hostKubeletDir, paths.agent));
     await unmountInside(paths.agent);
