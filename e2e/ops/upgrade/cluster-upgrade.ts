@@ -271,6 +271,13 @@ function upgradeTests(earlier: typeof lastRelease): void {
     await assert.rejects(readScratch("/var/lib/kubelet/pods"));
 
     await trivet("n3", "up", "--host-layout", "standard");
+    await lab.mustRun("n3", [
+      "ls",
+      "-L",
+      "/etc/cni/net.d/09-trivet.conflist",
+      "/run/containerd/containerd.sock",
+    ]);
+    await startPodOnEachNode(kubectl, "in-the-standard-layout");
     assert.equal(await waitFor("the emptyDir", () => readScratch("/var/lib/kubelet/pods")), "kept\n");
     assert.equal(await readScratch("/var/lib/trivet/agent/pods"), "kept\n");
     assert.deepEqual(podDirectories(), await podsOfWorker());
@@ -289,6 +296,7 @@ function upgradeTests(earlier: typeof lastRelease): void {
   test("the node returns to the private layout, and restarts no container for it", async () => {
     const remaining = await describeContainers(kubectl);
     await trivet("n3", "up", "--host-layout", "private");
+    await startPodOnEachNode(kubectl, "in-the-private-layout");
     assert.deepEqual(podDirectories(), []);
     assert.deepEqual(await describeContainers(kubectl), remaining);
   });
