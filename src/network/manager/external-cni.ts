@@ -26,6 +26,11 @@ export type ExternalCniNetwork = Omit<Network, "ready"> & { readonly ready: Prom
 
 /** This route metric identifies the addresses that this module has added to the loopback device. */
 const ownMetric = 4047;
+/**
+ * Calico's default pool ignores the cluster CIDR. If the proxy masqueraded its pods, NetworkPolicies would see a node
+ * as the client of a Service. Cilium's pool does too, but Cilium translates cluster IPs before they reach the host.
+ */
+const podDevicePrefixes = ["cali"];
 
 export async function startExternalCniNetwork(options: NetworkOptions): Promise<ExternalCniNetwork> {
   const { clock, logger, nodeIP, ownServiceIPs = [] } = options;
@@ -39,7 +44,8 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
   const context = await prepareNetwork(options);
   const { nodes, ranges } = context;
   const { families, localhostNodePorts } = context.node;
-  const proxy = options.hasExternalProxy ? undefined : startProxy(context);
+  const node = { ...context.node, podDevicePrefixes };
+  const proxy = options.hasExternalProxy ? undefined : startProxy({ ...context, node });
   const storagePorts = new StoragePortGuard(context);
   function onTransaction(): void {
     proxy?.repair();

@@ -17,6 +17,8 @@ export interface ProxyNode extends NodeView {
   nodeIP?: string | undefined;
   /** Pod addresses of the whole cluster. */
   clusterCidr: string;
+  /** Packets from devices with these name prefixes come from pods, whatever their source address. */
+  podDevicePrefixes?: readonly string[];
   serviceCidr: string;
   /** The cluster IP of the `kubernetes` Service, which exists in the primary family only. */
   apiServiceIP?: string | undefined;
@@ -64,14 +66,21 @@ export function compileHooks(node: ProxyNode): Ruleset {
   return ruleset;
 }
 
+/** Returns rules that apply the statement to packets from the devices of `podDevicePrefixes`. */
+export function fromPodDevices({ podDevicePrefixes = [] }: ProxyNode, statement: string): string[] {
+  return podDevicePrefixes.map((prefix) => `iifname "${prefix}*" ${statement}`);
+}
+
 function natChains(node: ProxyNode): Record<string, Chain> {
   const { ip, multicast } = familySyntax[node.family];
   const pods = node.clusterCidr;
+  const translate = `${ip} daddr . meta l4proto . th dport vmap @service-ips`;
   return {
     services: {
       rules: [
+        ...fromPodDevices(node, translate),
         ...rangesOf(node).map((range) => `${ip} daddr ${range} ${ip} saddr != ${pods} ${setMark}`),
-        `${ip} daddr . meta l4proto . th dport vmap @service-ips`,
+        translate,
         `${nodePortLookup(node)} @node-ports`,
       ],
     },

@@ -73,6 +73,16 @@ test("every kind of Service", () => {
   expectGolden("services.nft", renderRuleset(compileRules(services, slices, node)));
 });
 
+test("a plugin's pods keep their address and reach remote endpoints, even outside the cluster CIDR", () => {
+  const local = { ...web, spec: { ...web.spec, externalTrafficPolicy: "Local" } } as Service;
+  const { chains } = compileRules([local], [webSlice], { ...node, podDevicePrefixes: ["cali"] });
+  const [first, second] = chains.get("services")!.rules;
+  assert.match(first!, /^iifname "cali\*" .* vmap @service-ips$/);
+  assert.match(second!, /meta mark set/);
+  const [, external] = [...chains].find(([name]) => name.startsWith("external/"))!;
+  assert.match(external.rules.join("\n"), /^iifname "cali\*" goto service\//m);
+});
+
 test("a new endpoint changes only elements and the NodePort's chain", () => {
   const more = slice(
     "web",

@@ -9,7 +9,7 @@
  */
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
-import { emptyLookup, serviceTable, setMark } from "./compile-hooks.ts";
+import { emptyLookup, fromPodDevices, serviceTable, setMark } from "./compile-hooks.ts";
 import type { Lookup, ProxyNode } from "./compile-hooks.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
@@ -92,6 +92,7 @@ function externalChain(context: PortContext): string {
   const rules = port.externalLocal
     ? [
         `${familySyntax[node.family].ip} saddr ${node.clusterCidr} ${toAnyEndpoint}`,
+        ...fromPodDevices(node, toAnyEndpoint),
         `fib saddr type local ${setMark} ${toAnyEndpoint}`,
         ...(port.localEndpoints.length > 0
           ? [`goto ${dedicatedChain(context, "local", port.localEndpoints)}`]

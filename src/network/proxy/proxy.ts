@@ -57,7 +57,7 @@ export interface ProxyOptions {
 /** Like `ProxyNode`, but with the CIDRs and addresses of all IP families. */
 interface ProxiedNode extends Pick<
   ProxyNode,
-  "name" | "clusterCidr" | "serviceCidr" | "ownServiceIPs" | "localhostNodePorts"
+  "name" | "clusterCidr" | "podDevicePrefixes" | "serviceCidr" | "ownServiceIPs" | "localhostNodePorts"
 > {
   nodeIPs: readonly string[];
 }
