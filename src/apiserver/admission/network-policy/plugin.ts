@@ -9,12 +9,20 @@ export function networkPolicyWarnings(
 ): AdmissionPlugin {
   return {
     name: "NetworkPolicyWarnings",
-    validate({ resource: { kind }, object, warnings }) {
-      if (object === undefined || kind.group !== "networking.k8s.io" || kind.plural !== "networkpolicies")
-        return undefined;
-      return import("./warnings.ts").then(({ policyWarnings }) => {
+    validate({ resource: { kind }, subresource, object, warnings }) {
+      if (object === undefined || subresource !== "") return undefined;
+      return loadCheck(kind.group, kind.plural)?.then((policyWarnings) => {
         warnings.push(...policyWarnings(object, registry(), network));
       });
     },
   };
+}
+
+function loadCheck(group: string, plural: string) {
+  if (!plural.endsWith("networkpolicies")) return undefined;
+  if (group === "networking.k8s.io")
+    return import("./warnings.ts").then(({ policyWarnings }) => policyWarnings);
+  if (group === "cilium.io")
+    return import("./cilium-warnings.ts").then(({ ciliumWarnings }) => ciliumWarnings);
+  return undefined;
 }

@@ -5,6 +5,7 @@ import { testServer } from "#apiserver/server/server.test-support.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ResourceName } from "#kube/client/types.ts";
+import { waitUntil } from "#lib/async/wait.ts";
 import { resources } from "#network/state/objects.ts";
 import { networkPolicyWarnings } from "./plugin.ts";
 
@@ -81,6 +82,42 @@ test("another CNI plugin has no aliases, and does not exempt DNS", async (t) => 
   assert.equal(await check(to([80], peer("kube-system"))), "");
 });
 
+test("a Cilium policy gets a warning if it allows DNS only at pods that do not exist", async (t) => {
+  const { create, client, check } = await start(t, "on", true);
+  const resource = { group: "cilium.io", version: "v2", plural: "ciliumnetworkpolicies" };
+  const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
+  const crds = { group: "apiextensions.k8s.io", version: "v1", plural: "customresourcedefinitions" };
+  const type = { apiVersion: "cilium.io/v2", kind: "CiliumNetworkPolicy" };
+  await create(crds, `${resource.plural}.${resource.group}`, {
+    spec: {
+      group: resource.group,
+      scope: "Namespaced",
+      names: { plural: resource.plural, kind: type.kind },
+      versions: [{ name: "v2", served: true, storage: true, schema }],
+    },
+  });
+  await waitUntil(
+    () =>
+      client.list(resource).then(
+        () => true,
+        () => false,
+      ),
+    { timeoutMs: 10_000 },
+  );
+  const checkEgress = (...egress: object[]) => check({ egress }, resource, type);
+  const pods = (key: string, value = "kube-dns") => ({ toEndpoints: [{ matchLabels: { [key]: value } }] });
+  const host = (port: string) => ({ toEntities: ["host"], toPorts: [{ ports: [{ port }] }] });
+
+  for (const key of ["k8s-app", "k8s:k8s-app"])
+    assert.match(await checkEgress(host("80"), pods(key)), /spec\.egress\[1\]: .*toEntities: \[host\]/);
+  const specs = [{ egress: [host("53")] }, { egress: [pods("k8s-app")] }];
+  assert.match(await check({}, resource, { ...type, specs }), /specs\[1\]\.egress\[0\]/);
+  for (const remedy of [host("53"), { toEntities: ["cluster"] }])
+    assert.equal(await checkEgress(pods("k8s-app"), remedy), "");
+  assert.equal(await checkEgress(pods("k8s-app", "web")), "");
+  assert.equal(await checkEgress({ toEndpoints: "kube-dns" }), "");
+});
+
 async function start(t: TestContext, aliases: string, hasExternalCni = false) {
   const server: ApiServer = testServer({
     serviceCidr: "10.43.0.0/16",
@@ -117,10 +154,14 @@ async function start(t: TestContext, aliases: string, hasExternalCni = false) {
     ports: [{ port: 16443 }],
   });
   for (const n of [1, 2]) await create(resources.nodes, `n${n}`, { spec: { podCIDR: `10.42.${n}.0/24` } });
-  async function check(spec: object): Promise<string> {
-    await create(resources.networkPolicies, "default/checked", { spec });
+  async function check(
+    spec: object,
+    resource: ResourceName = resources.networkPolicies,
+    fields = {},
+  ): Promise<string> {
+    await create(resource, "default/checked", { spec, ...fields });
     const result = warning;
-    await client.delete(resources.networkPolicies, "default", "checked");
+    await client.delete(resource, "default", "checked");
     return result;
   }
   return { client, create, check };
