@@ -69,7 +69,7 @@ function bridgePlugin({ blocks, mtu, dataDir }: CniSettings): JsonObject {
       type: "host-local",
       dataDir,
       ranges: blocks.map(({ podCIDR, gatewayIP, lastPodIP }) => [
-        { subnet: podCIDR, gateway: gatewayIP, rangeEnd: lastPodIP },
+        { subnet: podCIDR, gateway: gatewayIP, ...(lastPodIP !== undefined && { rangeEnd: lastPodIP }) },
       ]),
       routes: blocks.map(({ podCIDR }) => ({ dst: familyOf(podCIDR) === "IPv4" ? "0.0.0.0/0" : "::/0" })),
     },

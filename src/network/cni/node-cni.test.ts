@@ -64,7 +64,7 @@ class Host {
   }
 
   settings(mtu = 1450, prefix = "10.42.0"): CniSettings {
-    const block = { podCIDR: `${prefix}.0/24`, gatewayIP: `${prefix}.1`, lastPodIP: `${prefix}.250` };
+    const block = { podCIDR: `${prefix}.0/24`, gatewayIP: `${prefix}.1` };
     return { blocks: [block], mtu, dataDir: this.path("data/cni/data") };
   }
 
