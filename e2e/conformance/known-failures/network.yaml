@@ -13,4 +13,3 @@
   cause: Affinity shouldn't hold but did
   tests:
     - should be able to switch session affinity for LoadBalancer service with Local traffic policy
-    - should target all nodes with endpoints
