@@ -31,7 +31,7 @@ const computedNames: Record<string, (metric: Metric) => Metric[]> = {
 /** A metric that several endpoints define is listed once for each definition. */
 export async function metricCatalog(): Promise<Metric[]> {
   const definitions = findFiles("src/**/*.ts")
-    .filter((path) => !isTestFile(path) && !path.startsWith("src/lib/"))
+    .filter((path) => !isTestFile(path) && !path.startsWith("src/lib/base/"))
     .map(readText)
     .filter((source) => /\b(counter|gauge|histogram)["(]/.test(source))
     .flatMap(metricDefinitions);

@@ -12,7 +12,11 @@ const sections: readonly [heading: string, names: RegExp, introduction: string][
   ["API server", /^(apiserver|aggregator)_/, controlPlane("/metrics")],
   ["Datastore", /^(etcd|trivet_replica)_/, controlPlane("/metrics")],
   ["Backups and ingress certificates", /^trivet_(backup|ingress)_/, controlPlane("/metrics")],
-  ["Controllers", /^workqueue_/, controlPlane("/metrics/controllers")],
+  [
+    "Controllers",
+    /^workqueue_/,
+    `${controlPlane("/metrics/controllers")}\nThe queue of the CRD controller is at ${code("/metrics")}.`,
+  ],
   [
     "Replicated volumes",
     /^trivet_replicated_/,

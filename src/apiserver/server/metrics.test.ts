@@ -25,6 +25,9 @@ test("/metrics includes the API server's metrics and the injected ones", async (
     text,
     /^apiserver_request_duration_seconds_bucket\{component="apiserver",.*resource="namespaces",.*,le="\+Inf"\} [1-9]/m,
   );
+  assert.match(text, /^apiserver_request_total\{code="500",.*resource="namespaces".*\} 0$/m);
+  for (const name of ["adds_total", "queue_duration_seconds_count"])
+    assert.match(text, new RegExp(`^workqueue_${name}\\{name="crd-controller"\\} [1-9]`, "m"));
   assert.match(text, /^apiserver_current_inflight_requests\{request_kind="readOnly"\} 1\n/m);
   assert.match(text, /^apiserver_storage_objects\{resource="namespaces"\} 4\n/m);
   assert.match(

@@ -153,7 +153,17 @@ export function createApiServer(options: ApiServerOptions): ApiServer {
 /** Builds the non-resource endpoints, and the checker that supplies them with the resources of aggregated servers. */
 function createDiscovery(
   options: ApiServerOptions,
-  { core, tokens, flowControl, admissionMeter, openApi, remotes, remoteCaller, aggregator }: Components,
+  {
+    core,
+    tokens,
+    flowControl,
+    admissionMeter,
+    openApi,
+    remotes,
+    remoteCaller,
+    aggregator,
+    customResources,
+  }: Components,
   {
     handler,
     startUp,
@@ -175,7 +185,7 @@ function createDiscovery(
       const own = serverFamilies({ meter: core.meter, registry, inFlight, revision: hub.revision });
       return (
         formatExposition([...own, ...admissionMeter.families(), ...(options.signOn?.families() ?? [])]) +
-        formatExposition(availability.metrics.families()) +
+        formatExposition([...availability.metrics.families(), ...customResources.metrics.families()]) +
         formatExposition([...flowControl.families(), ...(options.auditor?.families() ?? [])]) +
         ((await options.extraMetrics?.()) ?? "")
       );

@@ -16,8 +16,8 @@ import type { Action, Controller } from "#control-plane/controllers/controller.t
 import { isNamespaceTerminating } from "#control-plane/controllers/workloads/pod-control.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Executor } from "./executor.ts";
-import { loopMeter } from "./meters.ts";
-import type { LoopMeter } from "./meters.ts";
+import { loopMeter } from "#lib/async/loop-meter.ts";
+import type { LoopMeter } from "#lib/async/loop-meter.ts";
 import type { SharedView } from "./shared-view.ts";
 
 export interface ControlLoopOptions {

@@ -3,8 +3,10 @@
  * ones. It writes through the server's own handler, like any client. It runs on every API server, which is safe because
  * all servers compute the same writes.
  */
+import { loopMeter } from "#lib/async/loop-meter.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
+import { Metrics, stopwatch } from "#lib/base/metrics.ts";
 import type { Clock, Logger, Random, Timer } from "#lib/base/ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { RemoteConversion } from "#apiserver/registry/cache/converted-entries.ts";
@@ -27,8 +29,11 @@ import { serverUser } from "#apiserver/auth/authenticate.ts";
 const apiServicesPath = "/apis/apiregistration.k8s.io/v1/apiservices";
 const crdsPath = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const retryDelayMs = 1_000;
+const queueName = "crd-controller";
 
 export class CrdController {
+  readonly metrics = new Metrics();
+  readonly #meter = loopMeter(this.metrics, queueName);
   readonly #registry: ResourceRegistry;
   readonly #hub: WatchHub;
   readonly #handler: HttpHandler;
@@ -38,7 +43,8 @@ export class CrdController {
   readonly #logger: Logger;
   /** The CRDs that are currently in the registry, by name. */
   readonly #served = new Map<string, CustomResourceDefinition>();
-  readonly #pending = new Set<string>();
+  /** The queued names, each with a stopwatch for its wait. */
+  readonly #pending = new Map<string, () => number>();
   /** The names to requeue when the retry timer fires. */
   readonly #delayed = new Set<string>();
   #isWorking = false;
@@ -63,6 +69,9 @@ export class CrdController {
     this.#clock = options.clock;
     this.#random = options.random;
     this.#logger = options.logger;
+    this.metrics.gauge("workqueue_depth", "Number of keys in the work queue.", () => [
+      { labels: { name: queueName }, value: this.#pending.size },
+    ]);
   }
 
   /** Resolves once all CRDs that are already established are served. */
@@ -111,8 +120,9 @@ export class CrdController {
   }
 
   #enqueue(name: string): void {
-    if (this.#closed) return;
-    this.#pending.add(name);
+    if (this.#closed || this.#pending.has(name)) return;
+    this.#pending.set(name, stopwatch(this.#clock));
+    this.#meter.added();
     if (this.#isWorking) return;
     this.#isWorking = true;
     void this.#processQueue();
@@ -121,15 +131,19 @@ export class CrdController {
   async #processQueue(): Promise<void> {
     // Yield once, so that a burst of events is handled together.
     await Promise.resolve();
-    for (const name of this.#pending) {
+    for (const [name, waitedSeconds] of this.#pending) {
       this.#pending.delete(name);
+      this.#meter.taken(waitedSeconds());
+      const seconds = stopwatch(this.#clock);
       try {
         await this.#reconcile(name);
         await this.#reconcileApiServices(groupOf(name));
       } catch (error) {
         this.#logger.debug("failed to reconcile CRD; will retry", { name, error: String(error) });
+        this.#meter.retried();
         this.#requeueAfterDelay(name);
       }
+      this.#meter.worked(seconds());
     }
     this.#isWorking = false;
   }

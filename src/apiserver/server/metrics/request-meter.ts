@@ -188,7 +188,8 @@ export class RequestMeter {
           verb,
           version,
         },
-        byCode: new Map(),
+        // Prometheus computes an error rate only from a counter that existed before the first error.
+        byCode: new Map([[500, 0]]),
         durations: new Histogram(durationBounds),
         sizes: new Histogram(sizeBounds),
         running: 0,
