@@ -391,5 +391,5 @@ trivetDashboard:
       fieldConfig: { defaults: { unit: short, min: 0 } }
       targets:
         - refId: A
-          expr: sum by (phase) (max by (volume, phase) (trivet_replicated_volume_phase))
+          expr: max by (phase) (trivet_replicated_volumes)
           legendFormat: "{{phase}}"

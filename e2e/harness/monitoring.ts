@@ -57,6 +57,7 @@ const expectedSeries: Readonly<Record<string, readonly string[]>> = {
   "NODE/metrics": [
     ...clientMetrics,
     "kubelet_node_name node",
+    "kubelet_node_config_error",
     "kubelet_running_pods",
     "kubelet_running_containers",
     'kubelet_runtime_operations_total operation_type="run_podsandbox"',

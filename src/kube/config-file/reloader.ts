@@ -63,6 +63,11 @@ export class ConfigReloader {
     await Promise.all(this.#watchers.map((each) => each.reloadNow()));
   }
 
+  /** Whether the last attempt to apply one of the files has failed. */
+  get isFailing(): boolean {
+    return this.#watchers.some((each) => each.isFailing);
+  }
+
   families(): MetricFamily[] {
     return this.#watchers.flatMap((each) => each.families());
   }
@@ -94,6 +99,10 @@ class FileWatcher {
     this.#watched = watched;
     this.#options = options;
     this.#appliedDigest = this.#lastSeenDigest = digest;
+  }
+
+  get isFailing(): boolean {
+    return this.#failed !== undefined;
   }
 
   async reloadNow(): Promise<void> {

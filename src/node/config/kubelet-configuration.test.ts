@@ -84,7 +84,9 @@ test("reports an invalid change and keeps the last valid settings, even after a 
   };
   assert.equal(await maxPodsAfter("maxPods: 8"), 8);
   assert.equal(live.current.podPidsLimit, -1);
+  assert.equal(reloader.isFailing, false);
   assert.equal(await maxPodsAfter("maxPods: 1000"), 8);
+  assert.equal(reloader.isFailing, true);
   assert.equal(await maxPodsAfter("maxPods: -1"), 8);
   assert.equal((await start()).live.current.maxPods, 8);
   assert.deepEqual(events, [

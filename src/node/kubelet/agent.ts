@@ -98,7 +98,7 @@ class NodeAgent implements Agent {
   #healthPort: { close(): Promise<void> } | undefined;
   #imageSharing: ImageSharing | undefined;
   #staticPods: { close(): void } | undefined;
-  #reloader: { close(): void } | undefined;
+  #reloader: { isFailing: boolean; close(): void } | undefined;
   #runtimeVersion = "";
   #healthy = false;
   #weightUpdate: Promise<void> | undefined;
@@ -305,7 +305,12 @@ class NodeAgent implements Agent {
   }
 
   async #watchSettings(): Promise<void> {
-    const { settingsFile: path, nodeName: node, dataDir } = this.#options;
+    const { settingsFile: path, nodeName: node, dataDir, metrics } = this.#options;
+    metrics?.gauge(
+      "kubelet_node_config_error",
+      "1 while the kubelet's configuration file cannot be applied.",
+      () => (this.#reloader?.isFailing ? 1 : 0),
+    );
     if (path === undefined) return;
     const { settings, clock, logger } = this.#context;
     const { watchSettings } = await import("#node/config/watch-settings.ts");

@@ -12,4 +12,6 @@ test("each volume has one phase, and a progress only during a rebuild", () => {
     'phase{namespace="default",persistentvolumeclaim="b",volume="b",phase="Rebuilding"} 1',
     'rebuild_progress_ratio{namespace="default",persistentvolumeclaim="b",volume="b"} 0.42',
   ]);
+  assert.match(text, /^trivet_replicated_volumes\{phase="Rebuilding"\} 1$/m);
+  assert.match(text, /^trivet_replicated_volumes\{phase="Degraded"\} 0$/m);
 });

@@ -8,6 +8,14 @@ import { keyOf, splitKey } from "#control-plane/controllers/controller.ts";
 export function replicationMetrics(volumes: readonly ReplicatedVolume[]): MetricFamily[] {
   return [
     gauge(
+      "trivet_replicated_volumes",
+      "Number of replicated volumes, by phase.",
+      replicationPhases.map((phase) => ({
+        labels: { phase },
+        value: volumes.filter((volume) => phaseOf(volume) === phase).length,
+      })),
+    ),
+    gauge(
       "trivet_replicated_volume_phase",
       "1 for the phase that the replicated volume is in, and 0 for the others.",
       volumes.flatMap((volume) =>
