@@ -52,10 +52,7 @@ for (const [shape, { servers, workers, witnesses }] of Object.entries(shapes))
       await on("n1", launcher, "backups", "schedule", "1d", "--to", backupDirectory);
       if (servers > 1) await on("n1", launcher, "enable", "fencing");
       await waitFor("one target for each component of each node", () => checkTargets(servers, workers));
-      await lab.kubectl.ok(["apply", "-f", `${import.meta.dirname}/workload.yaml`]);
-      await waitFor("30 seconds of the application's metrics", () =>
-        prometheus.hasPoints('container_memory_rss{namespace="default"} offset 30s'),
-      );
+      await useCluster();
     });
     after(() => TestLab.down());
 
@@ -125,6 +122,18 @@ async function checkTargets(servers: number, workers: number): Promise<true> {
   return true;
 }
 
+/** Opens Grafana and starts a pod, twice, because a rate needs a counter that changes between scrapes. */
+async function useCluster(): Promise<void> {
+  await lab.kubectl.ok(["apply", "-f", `${import.meta.dirname}/workload.yaml`]);
+  for (const replicas of [1, 2]) {
+    await (await fetch(`http://${lab.node("n1").address}:${nodePorts.grafana}/login`)).text();
+    await lab.kubectl.ok(["scale", "deployment/app", `--replicas=${replicas}`]);
+    await waitFor("20 seconds of each pod's metrics", () =>
+      prometheus.hasPoints(`count(container_memory_rss{namespace="default"} offset 20s) == ${replicas}`),
+    );
+  }
+}
+
 async function checkPanels(t: TestContext): Promise<void> {
   const flags = ["--namespace=monitoring", "--selector=grafana_dashboard=1"];
   const { items } = await lab.kubectl.json<{ items: { data: Labels }[] }>(["get", "configmaps", ...flags]);
@@ -138,7 +147,7 @@ async function checkPanels(t: TestContext): Promise<void> {
   assert.ok(empty.length <= 0.05 * total, report);
   assert.deepEqual(
     empty.filter((title) => title.startsWith("Trivet")),
-    ["Trivet: Replicated volumes by phase"],
+    [],
   );
 }
 

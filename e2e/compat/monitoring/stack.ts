@@ -5,10 +5,11 @@ import { cliTools } from "../../../scripts/test-programs/clients.ts";
 import { launcher, must, root } from "../../harness/harness.ts";
 import type { TestLab } from "../../harness/lab.ts";
 
-export const nodePorts = { prometheus: 30090, alertmanager: 30903 };
+export const nodePorts = { prometheus: 30090, alertmanager: 30903, grafana: 30300 };
 
 const testValues = {
   fullnameOverride: "stack",
+  grafana: { service: { type: "NodePort", nodePort: nodePorts.grafana } },
   alertmanager: { service: { type: "NodePort", nodePort: nodePorts.alertmanager } },
   prometheus: {
     service: { type: "NodePort", nodePort: nodePorts.prometheus },
