@@ -5,7 +5,19 @@
   tests:
     - PersistentVolumes NFS when invoking the Recycle reclaim policy
 
+- reason: The test looks for the driver in CSINodes. Local volumes need no CSI driver on the node, so none is listed.
+  cause: driver .*local\.trivet\.dev.* not running on any node
+  tests:
+    - capacity provides storage capacity information
+
 # Limits of the test machine
+
+- reason: Root lacks CAP_SYS_RESOURCE, so the kernel does not expand a mounted ext4 file system.
+  cause: filesystem resize to finish
+  tests:
+    - "local.trivet.dev] [Testpattern: Dynamic PV (default fs)(allowExpansion)] volume-expand should resize volume when PVC is edited while"
+    - "local.trivet.dev] [Testpattern: Generic Ephemeral-volume (default fs) (late-binding)] ephemeral should support expansion"
+    - "local.trivet.dev] [Testpattern: Generic Ephemeral-volume (default fs) (immediate-binding)] ephemeral should support expansion"
 
 - reason: The kernel has no NFS, and there is no working stand-in for the NFS server's image.
   cause: Expected Pod to be in .*"Running".*nfs-server
