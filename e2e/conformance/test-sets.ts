@@ -39,7 +39,13 @@ export const testSets = {
   "load-balancer": { labels: "Feature: containsAny LoadBalancer", prepare: prepareLoadBalancer },
   hpa: { labels: `Feature: containsAny HPA && ${defaultGates}`, addons: ["metrics"] },
   dra: { labels: `DRA && !Conformance && ${defaultGates}` },
-  scheduling: { labels: `sig-scheduling && Serial && !Conformance && ${defaultGates}` },
+  scheduling: {
+    labels: `sig-scheduling && Serial && !Conformance && ${defaultGates}`,
+    async prepare({ nodes, kubectl }) {
+      for (const { name } of nodes)
+        await kubectl.ok(["label", "node", name, `topology.kubernetes.io/zone=zone-${name}`]);
+    },
+  },
   "csi-mock": {
     labels: storageLabels,
     focus: "CSI Mock|MutableCSINodeAllocatableCount",
