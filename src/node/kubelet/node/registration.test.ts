@@ -1,12 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { TestContext } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
+import type { NodeStatus } from "#kube/kinds/types/core-v1.d.ts";
+import { until } from "#lib/testing/until.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { nodes } from "../types.ts";
 import { Registration } from "./registration.ts";
 
-test("a restart restores the kubelet's labels, but keeps the value of a role label", async (t) => {
+async function setUp(t: TestContext, status: NodeStatus = {}) {
   const api = testServer();
   await api.ready();
   const client = createClient({
@@ -23,14 +26,36 @@ test("a restart restores the kubelet's labels, but keeps the value of a role lab
     leaseDurationSeconds: 40,
     leaseRenewMs: 10_000,
     statusIntervalMs: 10_000,
-    status: async () => ({}),
+    status: async () => status,
     onStatus() {},
   });
   t.after(async () => {
     registration.close();
     await api.close();
   });
+  return { client, registration };
+}
+
+test("a restart restores the kubelet's labels, but keeps the value of a role label", async (t) => {
+  const { client, registration } = await setUp(t);
   await client.create(nodes, { metadata: { name: "n1", labels: { os: "other", role: "true" } } });
   await registration.refreshStatus();
   assert.deepEqual(registration.node?.metadata.labels, { os: "linux", role: "true", removed: "" });
+});
+
+test("an extended resource that an administrator puts in the capacity is allocatable until it is removed", async (t) => {
+  const [dongle, gpu] = ["example.com/dongle", "example.com/gpu"];
+  const { client, registration } = await setUp(t, { capacity: { [gpu]: "2" }, allocatable: { [gpu]: "1" } });
+  registration.start();
+  await registration.refreshStatus();
+  for (const amount of ["4", "3", undefined]) {
+    const status = { capacity: { [dongle]: amount ?? null } };
+    await client.patch(nodes, undefined, "n1", "merge", { status }, { subresource: "status" });
+    await until(() => registration.node?.status?.capacity?.[dongle] === amount, "the capacity");
+    await registration.refreshStatus();
+    assert.deepEqual(registration.node?.status?.allocatable, {
+      [gpu]: "1",
+      ...(amount && { [dongle]: amount }),
+    });
+  }
 });

@@ -4,6 +4,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import type { Logger, Random, Timer } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
+import { isExtendedResource } from "#kube/kinds/core/resource-names.ts";
 import type { NodeStatus, Taint } from "#kube/kinds/types/core-v1.d.ts";
 import { isNodeReady } from "../plan/node-status.ts";
 import { nodes } from "../types.ts";
@@ -177,10 +178,13 @@ export class Registration {
     const status = await this.#options.status(before);
     const text = JSON.stringify(withoutHeartbeats(status));
     const nowMs = clock.monotonicMs();
-    if (text === this.#lastText && nowMs - this.#lastWrittenMs < statusReportIntervalMs) return;
+    const advertised = advertisedResourcesPatch(before, status);
+    const isCurrent = text === this.#lastText && Object.keys(advertised).length === 0;
+    if (isCurrent && nowMs - this.#lastWrittenMs < statusReportIntervalMs) return;
     try {
       this.#lastConditions = conditionsText(status);
-      const patch = { status: { ...status, addresses: addressesPatch(before, status) } };
+      const allocatable = { ...status.allocatable, ...advertised };
+      const patch = { status: { ...status, allocatable, addresses: addressesPatch(before, status) } };
       this.#node = await client.patch<Node>(nodes, undefined, nodeName, "strategic", patch, {
         subresource: "status",
       });
@@ -250,6 +254,23 @@ function addressesPatch(before: NodeStatus | undefined, { addresses = [] }: Node
   if (!repeatsType(addresses) && !repeatsType(old)) return addresses;
   const others = old.filter(({ type }) => !addresses.some((own) => own.type === type));
   return [...addresses, ...others, { $patch: "replace" }];
+}
+
+/**
+ * An administrator advertises an extended resource by editing the Node's capacity, but the scheduler reads allocatable.
+ * Returns the changes that align the two. The resources of device plugins are in the kubelet's `own` status instead.
+ */
+function advertisedResourcesPatch(
+  before: NodeStatus | undefined,
+  own: NodeStatus,
+): Record<string, string | null> {
+  const { capacity = {}, allocatable = {} } = before ?? {};
+  return Object.fromEntries(
+    Object.keys({ ...capacity, ...allocatable })
+      .filter((name) => isExtendedResource(name) && own.capacity?.[name] === undefined)
+      .filter((name) => capacity[name] !== allocatable[name])
+      .map((name) => [name, capacity[name] ?? null]),
+  );
 }
 
 /** Includes only the conditions that the kubelet owns. */
