@@ -179,7 +179,10 @@ describe("local volumes", { skip }, () => {
     assert.equal(await sh("raw", "blockdev --getsize64 /dev/data"), `${8 << 20}\n`);
     const status = await waitFor(
       "an outcome",
-      async () => /"100Mi"|FileSystemResizePending/.exec(await field("pvc/plain", ".status"))?.[0],
+      async () =>
+        /"capacity":\{"storage":"100Mi"|FileSystemResizePending/.exec(
+          await field("pvc/plain", ".status"),
+        )?.[0],
     );
     if (status === "FileSystemResizePending") {
       await kubectl("delete", "pod", "plain");
