@@ -1,7 +1,7 @@
 /** A gRPC client over Unix sockets, for the container runtime and the kubelet's plugins. */
 import { errorMessage } from "#lib/base/errors.ts";
 import * as grpc from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
+import { ProtoFile } from "#lib/protobuf/proto-file.ts";
 
 export type Call = (
   request: unknown,
@@ -24,11 +24,13 @@ export function openService(
   socketPath: string,
   extraOptions: grpc.ClientOptions = {},
 ): Service {
-  const Constructor = serviceConstructor(service);
+  const Constructor = constructors.getOrInsertComputed(`${service.file}:${service.name}`, () =>
+    serviceConstructor(service),
+  );
   return new Constructor(`unix://${socketPath}`, grpc.credentials.createInsecure(), {
     ...channelOptions,
     ...extraOptions,
-  });
+  }) as unknown as Service;
 }
 
 export interface CallOptions {
@@ -133,20 +135,10 @@ const channelOptions: grpc.ClientOptions = {
   "grpc.max_reconnect_backoff_ms": 1000,
 };
 
-type ServiceConstructor = new (
-  address: string,
-  credentials: grpc.ChannelCredentials,
-  options: grpc.ClientOptions,
-) => Service;
+const files = new Map<string, ProtoFile>();
+const constructors = new Map<string, grpc.ServiceClientConstructor>();
 
-const packages = new Map<string, grpc.GrpcObject>();
-
-function serviceConstructor({ file, name }: ServiceName): ServiceConstructor {
-  let node: unknown = packages.getOrInsertComputed(file, () =>
-    grpc.loadPackageDefinition(
-      loadSync(file, { longs: String, enums: String, defaults: true, arrays: true, objects: true }),
-    ),
-  );
-  for (const segment of name.split(".")) node = (node as Record<string, unknown>)[segment];
-  return node as ServiceConstructor;
+function serviceConstructor({ file, name }: ServiceName): grpc.ServiceClientConstructor {
+  const parsed = files.getOrInsertComputed(file, () => new ProtoFile(file, { longs: String, enums: String }));
+  return grpc.makeGenericClientConstructor(parsed.service(name), name);
 }

@@ -5,8 +5,7 @@
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import type { ClientReadableStream } from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
-import type { ServiceDefinition } from "@grpc/proto-loader";
+import { ProtoFile } from "#lib/protobuf/proto-file.ts";
 import { formatGrpcError } from "#lib/host/grpc.ts";
 import type { Service, ServiceName } from "#lib/host/grpc.ts";
 import type { Method } from "#lib/http2/grpc/call.ts";
@@ -37,7 +36,7 @@ export function createGrpcHandler(
   { file, name }: ServiceName,
   handlers: Record<string, (request: never) => unknown>,
 ): (socket: Socket) => void {
-  const definition = loadSync(file, { longs: Number, defaults: true })[name] as ServiceDefinition;
+  const definition = new ProtoFile(file, { longs: Number }).service(name);
   const methods = new Map<string, Method>();
   for (const [method, { path, requestDeserialize, responseSerialize }] of Object.entries(definition))
     methods.set(path, {

@@ -1,8 +1,7 @@
 /** A client for a KMS v2 plugin on a Unix socket. Every call has a deadline, and responses are validated before use. */
 import { randomUUID } from "node:crypto";
 import * as grpc from "@grpc/grpc-js";
-import type { MessageTypeDefinition, ServiceDefinition } from "@grpc/proto-loader";
-import { loadSync } from "@grpc/proto-loader";
+import { ProtoFile } from "#lib/protobuf/proto-file.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 
 /** A data key that the plugin has encrypted. */
@@ -17,12 +16,9 @@ export interface EncryptedObject extends WrappedKey {
   sourceType: number;
 }
 
-const definitions = loadSync(`${import.meta.dirname}/kms.proto`, { defaults: true });
-export const kmsService = definitions["v2.KeyManagementService"] as ServiceDefinition;
-export const encryptedObject = definitions["v2.EncryptedObject"] as MessageTypeDefinition<
-  EncryptedObject,
-  EncryptedObject
->;
+const definitions = new ProtoFile(`${import.meta.dirname}/kms.proto`);
+export const kmsService = definitions.service("v2.KeyManagementService");
+export const encryptedObject = definitions.message<EncryptedObject>("v2.EncryptedObject");
 
 const maxFieldBytes = 1024;
 const maxAnnotationsBytes = 32 * 1024;

@@ -8,8 +8,8 @@ import { join } from "node:path";
 import { unescape } from "node:querystring";
 import { setTimeout as delay } from "node:timers/promises";
 import { status as codes } from "@grpc/grpc-js";
-import { loadSync } from "@grpc/proto-loader";
-import type { MethodDefinition, ServiceDefinition } from "@grpc/proto-loader";
+import type { MethodDefinition } from "@grpc/grpc-js";
+import { ProtoFile } from "#lib/protobuf/proto-file.ts";
 import { formatGrpcError } from "#lib/host/grpc.ts";
 import { connectHttp2 } from "#lib/http/builtin.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
@@ -132,6 +132,6 @@ function throwIfFailed(fields: IncomingHttpHeaders): void {
 }
 
 function loadCheck(): Check {
-  const loaded = loadSync(join(import.meta.dirname, "health.proto"), { enums: String, defaults: true });
-  return (loaded["grpc.health.v1.Health"] as ServiceDefinition)["Check"] as Check;
+  const file = new ProtoFile(join(import.meta.dirname, "health.proto"), { enums: String });
+  return file.service("grpc.health.v1.Health")["Check"]!;
 }
