@@ -99,3 +99,22 @@ test("streamOutput ends the process when the consumer stops", async () => {
   await output.return(undefined);
   assert.throws(() => process.kill(pid, 0), { code: "ESRCH" });
 });
+
+test("a process receives its arguments and environment, and no ignored or blocked signal", async () => {
+  const args = ["", "a b", "größe 💾"];
+  assert.equal(await run("printf", ["%s|", ...args]), "|a b|größe 💾|");
+  assert.equal(await run("printenv", ["NAME"], { env: { NAME: "ä=1" } }), "ä=1\n");
+  assert.equal((await execute("printenv", ["LC_ALL"], { env: { LC_ALL: undefined } })).exitCode, 1);
+  assert.equal((await execute("echo", ["cut\0off"])).failure?.kind, "start");
+  assert.equal((await execute("echo", [], { env: { PATH: "/nonexistent" } })).failure?.kind, "not-found");
+  assert.match(await run("cat", ["/proc/self/status"]), /^SigBlk:\s0+\nSigIgn:\s0+$/m);
+});
+
+test("processes that end together each report their own exit code", async () => {
+  const codes = Array.from({ length: 52 }, (_, index) => index * 5);
+  const results = await Promise.all(codes.map((code) => execute("sh", ["-c", `exit ${code}`])));
+  assert.deepEqual(
+    results.map(({ exitCode }) => exitCode),
+    codes,
+  );
+});

@@ -3,13 +3,14 @@
  * output.
  */
 import { spawn, spawnSync } from "node:child_process";
-import type { ChildProcess } from "node:child_process";
 import { basename } from "node:path";
 import { finished, pipeline } from "node:stream/promises";
 import { hasCode, toError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { withPipes } from "./pipes.ts";
 import type { Streams } from "./pipes.ts";
+import { tryPosixSpawn } from "./posix-spawn.ts";
+import type { Child } from "./posix-spawn.ts";
 
 /** For processes whose lifetime the caller manages: daemons, workers with an IPC channel, and interactive programs. */
 export { fork as startModule, spawn as startProcess } from "node:child_process";
@@ -77,7 +78,7 @@ export class ProcessError extends Error {
 }
 
 interface Started extends Streams {
-  child: ChildProcess;
+  child: Child;
 }
 
 const defaults = { timeoutMs: 120_000, maxOutputBytes: 256 * 1024 * 1024 };
@@ -229,7 +230,10 @@ function stdoutOrThrow(program: string, result: ProcessResult): string {
 function trySpawn(program: string, args: readonly string[], options: RunOptions): Started | ProcessFailure {
   if (options.signal?.aborted) return { kind: "aborted", error: toError(options.signal.reason) };
   try {
-    return withPipes((stdio) => spawn(program, args, { ...spawnOptions(options), stdio }));
+    return withPipes((stdio) => {
+      const all = { ...spawnOptions(options), stdio };
+      return tryPosixSpawn(program, args, all) ?? spawn(program, args, all);
+    });
   } catch (error) {
     // Node emits some start errors and throws others, such as ENOTDIR and E2BIG.
     return startFailure(toError(error));
