@@ -9,7 +9,8 @@ import { parseValue } from "#kube/contracts/config-key.ts";
 import { settingKeys, settings } from "#ops/config/settings.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { examples, examplesOf } from "./manual/examples.ts";
-import { createProgram, runProgram } from "./program.ts";
+import { createProgram } from "./program.ts";
+import { runProgram } from "./run.ts";
 import type { CommandContext } from "./shared/context.ts";
 import { roleOf, settingsFromFlags } from "./shared/flags.ts";
 

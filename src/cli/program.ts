@@ -1,6 +1,5 @@
-/** Assembles the command tree and turns errors into exit codes. A command's code is loaded only when it runs. */
-import { Command, CommanderError } from "commander";
-import { errorMessage, exitCodes, FatalError, hasCode, toError } from "#lib/base/errors.ts";
+/** Assembles the command tree. A command's code is loaded only when it runs. */
+import type { Command } from "commander";
 import { addAddonCommands } from "./addons/commands.ts";
 import { addBackupCommands } from "./backups/commands.ts";
 import { addClusterCommands } from "./cluster/commands.ts";
@@ -16,6 +15,7 @@ import { addNodeCommands } from "./node/commands.ts";
 import { addPackageCommands } from "./package/commands.ts";
 import { addVolumeCommands } from "./volumes/commands.ts";
 import { addRegistryCommands } from "./registry/commands.ts";
+import { rootCommand } from "./run.ts";
 import { addSetupCommands } from "./setup/commands.ts";
 import { addStatusCommands } from "./status/commands.ts";
 import { addToolCommands } from "./tools/commands.ts";
@@ -24,11 +24,7 @@ import { addUpgradeCommands } from "./upgrade/commands.ts";
 import { addUserCommands } from "./users/commands.ts";
 
 export function createProgram(context: CommandContext): Command {
-  const program = new Command("trivet")
-    .description("A lean Kubernetes with automatic high availability")
-    .showHelpAfterError("(run the command with --help for usage)")
-    .exitOverride()
-    .enablePositionalOptions();
+  const program = rootCommand();
 
   program
     .command("version")
@@ -59,34 +55,6 @@ export function createProgram(context: CommandContext): Command {
     return lines.length === 0 ? "" : ["\nExamples:", ...lines].join("\n  ");
   });
   return program;
-}
-
-/** Runs the program. A failure prints one line on standard error and sets a non-zero exit code. */
-export async function runProgram(program: Command, args: string[]): Promise<void> {
-  try {
-    if (args.length === 0) program.outputHelp();
-    else await program.parseAsync(args, { from: "user" });
-  } catch (error) {
-    if (error instanceof CommanderError) {
-      process.exitCode = error.exitCode;
-      return;
-    }
-    process.stderr.write(`trivet: ${describeError(error)}\n`);
-    if (process.env["TRIVET_DEBUG"] !== undefined) process.stderr.write(`${toError(error).stack}\n`);
-    process.exitCode = exitCodeOf(error);
-  }
-}
-
-function exitCodeOf(error: unknown): number {
-  if (error instanceof FatalError) return error.exitCode;
-  return hasCode(error, "ENOSPC") ? exitCodes.diskFull : 1;
-}
-
-function describeError(error: unknown): string {
-  if (hasCode(error, "EACCES") && error instanceof Error && "path" in error && process.getuid?.() !== 0)
-    return `permission denied for ${String(error.path)}: run this command with sudo`;
-  if (hasCode(error, "ENOSPC")) return "the disk is full: free some space and try again";
-  return errorMessage(error);
 }
 
 /** The headings under which `trivet --help` lists the commands. */
