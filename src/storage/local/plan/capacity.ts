@@ -34,7 +34,9 @@ import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import { driverName } from "./calls.ts";
+import type { ResultOf } from "./calls.ts";
 import { callNode, backoff, hostnameLabel, hostnameOf, nodeChanged, retryWithBackoff } from "./nodes.ts";
+import type { Outcome } from "./nodes.ts";
 import { handleOf, localClassOf, selectedNodeAnnotation, unboundClaims } from "./objects.ts";
 import { mebibyte, parsePlacement, formatVolumeSize } from "./placement.ts";
 
@@ -84,11 +86,14 @@ export const capacityController: Controller = {
         yield* remove(storageCapacities, each);
     // A simulated (hollow) node has no kubelet endpoint to query.
     if (!isNodeReady(node) || !node.status.daemonEndpoints?.kubeletEndpoint?.Port) return;
+    const outcomes = new Map<string, Outcome<ResultOf<"room">>>();
     for (const storageClass of classes) {
       const placement = parsePlacement(storageClass.parameters);
       if (typeof placement === "string") continue;
       const className = keyOf(storageClass);
-      const outcome = yield* callNode(view, name, "room", { placement });
+      const key = JSON.stringify(placement);
+      const outcome = outcomes.get(key) ?? (yield* callNode(view, name, "room", { placement }));
+      outcomes.set(key, outcome);
       if (outcome.state === "working") continue;
       if (outcome.state === "unreachable") {
         // Without a pending PVC there is no need to retry: the next PVC triggers a new query.
