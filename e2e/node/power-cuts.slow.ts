@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { flushTrees } from "#lib/host/flush.ts";
+import { flushTrees } from "#lib/host/flush-trees.ts";
 import { dockerArchive } from "#node/kubelet/images/docker-archive.ts";
 import type { LayerEntry } from "#node/kubelet/images/docker-archive.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";

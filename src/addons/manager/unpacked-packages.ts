@@ -6,7 +6,7 @@
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
-import { flushTrees } from "#lib/host/flush.ts";
+import { flushTrees } from "#lib/host/flush-trees.ts";
 import { ProcessError, run } from "#lib/host/subprocess.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 

@@ -9,7 +9,7 @@ import { cp, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { nextBackoffMs } from "#lib/base/backoff.ts";
 import type { Clock } from "#lib/base/ports.ts";
-import { flushTrees } from "#lib/host/flush.ts";
+import { flushTrees } from "#lib/host/flush-trees.ts";
 import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
 import { bundledRuntimeDir } from "#lib/host/paths.ts";
 import { packageOf } from "#lib/host/programs.ts";

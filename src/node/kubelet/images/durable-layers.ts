@@ -7,7 +7,8 @@
 import { hash } from "node:crypto";
 import { dirname } from "node:path";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
-import { flushPath, flushTrees } from "#lib/host/flush.ts";
+import { flushPath } from "#lib/host/flush.ts";
+import { flushTrees } from "#lib/host/flush-trees.ts";
 import { Semaphore } from "#lib/async/semaphore.ts";
 import type { ImageStore, Layers } from "./image-store.ts";
 import { repairTree } from "./repair-tree.ts";
