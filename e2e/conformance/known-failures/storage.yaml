@@ -17,6 +17,12 @@
   tests:
     - AttachRequired changes from true to false should cleanup VolumeAttachment properly
 
+- reason: A replicated block volume is available on one node at a time, so its PVC cannot be ReadOnlyMany.
+  cause: pod has unbound immediate PersistentVolumeClaims
+  tests:
+    - "replicated] [Testpattern: Dynamic PV (block volmode)] provisioning should provision storage with pvc data source (ROX mode)"
+    - "replicated] [Testpattern: Dynamic PV (block volmode)] provisioning should provision storage with snapshot data source (ROX mode)"
+
 # Limits of the test machine
 
 - reason: Root lacks CAP_SYS_RESOURCE, so the kernel does not expand a mounted ext4 file system.
@@ -27,7 +33,7 @@
     - "local.trivet.dev] [Testpattern: Generic Ephemeral-volume (default fs) (immediate-binding)] ephemeral should support expansion"
 
 - reason: The kernel has no NFS, and there is no working stand-in for the NFS server's image.
-  cause: Expected Pod to be in .*"Running".*nfs-server
+  cause: Expected Pod to be in \S+ Running .*nfs-server
   tests:
     - PersistentVolumes NFS with
     - PersistentVolumes NFS when invoking the Recycle reclaim policy

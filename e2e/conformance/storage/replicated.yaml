@@ -10,6 +10,8 @@ DriverInfo:
   SupportedFsType: { ext4: {}, xfs: {} }
   SupportedMountOption: { noatime: {} }
   TopologyKeys: [kubernetes.io/hostname]
+  # A class must allow a node for each copy.
+  NumAllowedTopologies: 2
   StressTestOptions: { NumPods: 5, NumRestarts: 5 }
   VolumeSnapshotStressTestOptions: { NumPods: 3, NumSnapshots: 3 }
   Capabilities:
