@@ -29,6 +29,8 @@ export class SandboxProbe {
   readonly #onResult: (problem: string | undefined) => void;
   readonly #closed = new AbortController();
   #isStarted = false;
+  /** False if only the sandboxes of earlier probes are left to remove. */
+  #isDue = false;
   #problem: string | undefined;
   #running: Promise<void> | undefined;
   #nextRecheckMs = -Infinity;
@@ -69,22 +71,29 @@ export class SandboxProbe {
   }
 
   #run(): void {
+    this.#isDue = true;
     this.#running ??= this.#probeUntilSuccess().finally(() => (this.#running = undefined));
   }
 
   async #probeUntilSuccess(): Promise<void> {
     const { signal } = this.#closed;
     const { clock } = this.#context;
-    for (let failures = 0; !signal.aborted;) {
+    for (let failures = 0, cleanUps = 0; !signal.aborted;) {
       try {
-        await this.#probe();
-        return this.#report(undefined);
+        if (this.#isDue) {
+          await this.#probe();
+          this.#isDue = false;
+          this.#report(undefined);
+        }
+        if ((await this.#cleanUp()) === 0 && !this.#isDue) return;
+        cleanUps++;
       } catch (error) {
+        this.#isDue = true;
         // The Ready condition covers a runtime that is down. A single failure may be the result of its restart.
         if (!isUnavailable(error) && failures++ > 0)
           this.#report(errorDetails(error).replace(/ "[\da-f]{64}"/g, ""));
       }
-      await sleep(backoffMs(retryBackoff, failures), { clock, signal }).catch(() => undefined);
+      await sleep(backoffMs(retryBackoff, failures + cleanUps), { clock, signal }).catch(() => undefined);
     }
   }
 
