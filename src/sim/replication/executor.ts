@@ -51,6 +51,7 @@ export function createExecutor(world: World, host: Host): StepExecutor {
       if (reset) host.copy!.image.resetMetadata();
       host.device = new Device(host.copy!.image, world.nextId);
       host.memory.connectAttempts = 0;
+      host.memory.hasNewSectorSize = false;
     },
     detach,
     applyWriteThrough: () => (host.copy!.image.isWriteThrough = host.wantsWriteThrough),
@@ -94,7 +95,9 @@ function observe(world: World, host: Host, status: ReplicationStatus): LocalCopy
     device: device?.state,
     hasPods: pod !== undefined,
     isMounted: pod !== undefined,
-    isShuttingDown: memory.shutdownEndTick !== undefined,
+    mustDetach:
+      memory.shutdownEndTick !== undefined ||
+      (device?.state !== undefined && memory.hasNewSectorSize === true),
     hasWaitedForPeer,
     connectAttempts: memory.connectAttempts,
   };

@@ -19,7 +19,12 @@ export class Host {
   /** The ticks at which faults end. While the process is stopped or stalled, DRBD keeps running. */
   until = { stopped: 0, withoutApi: 0, withoutPeers: 0 };
   /** The state that is lost with the process. */
-  memory: { connectAttempts: number; stoppedSinceTick?: number | undefined; shutdownEndTick?: number } = {
+  memory: {
+    connectAttempts: number;
+    stoppedSinceTick?: number | undefined;
+    shutdownEndTick?: number;
+    hasNewSectorSize?: boolean;
+  } = {
     connectAttempts: 0,
   };
   /** Replaces the next run of the protocol. */

@@ -22,7 +22,8 @@ export function chooseSecondary({ datastore }: World, host: Host): boolean {
   if (!isVerified || host.name === status.primary || reportOf(status, status.primary)?.state !== "Primary")
     return false;
   if (status.secondary === undefined) {
-    if (status.current.length > 1 || host.pod !== undefined) return false;
+    const hasSaved = reportOf(status, status.primary)?.epoch === status.epoch;
+    if (status.current.length > 1 || !hasSaved || host.pod !== undefined) return false;
     host.dropDevice();
     host.copy = undefined;
   }

@@ -11,7 +11,8 @@ export const maintenanceFaults = {
     host.nextRun = unreplicate(world, host);
   },
   changeSectors(_world: World, host: Host): void {
-    host.nextRun = detachUnused();
+    if (host.device?.role === "Primary") host.nextRun = detachUnused();
+    else host.memory.hasNewSectorSize = true;
   },
   expand(_world: World, host: Host): void {
     host.nextRun = growPrimary(host);
@@ -26,12 +27,12 @@ function* unreplicate({ datastore, invariants }: World, host: Host): Steps {
     throw new Violation(`${host.name} made its copy a local volume, but its peer is still current`);
 }
 
-/** A model of `Copy.detachIfUnmountable` and `Copy.setSectorSize`. */
+/** A model of `Copy.detachIfUnmountable`. */
 function* detachUnused(): Steps {
   yield* step("readStatus");
   const { device, hasPods } = (yield* step("observe")) ?? {};
-  if (device?.link !== "Connected" || device.disk === "Failed" || hasPods) return;
-  if (device.role === "Primary") yield* step("demote");
+  if (device?.role !== "Primary" || device.isFrozen || device.disk === "Failed" || hasPods) return;
+  yield* step("demote");
   yield* step("detach");
 }
 

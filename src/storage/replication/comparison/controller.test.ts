@@ -74,3 +74,20 @@ test("a scheduled comparison waits for a failed node, and finds an unreadable co
   assert.equal(await result(), 'node "n1": EIO');
   await assert.rejects(keep("n1"), /cannot be read/);
 });
+
+test("a discarded copy stays until the primary has saved that it is alone", async (t) => {
+  const { cluster, id, patchStatus } = await setUp(t);
+  const { epoch } = (await cluster.waitFor(replicatedVolumes, id)).status!;
+  const copy = cluster.node("n2").volumes.get(id);
+  cluster.node("n1").report = { epoch };
+  await patchStatus({ secondary: null });
+  await cluster.waitFor(replicatedVolumes, id, ({ status }) => status!.epoch > epoch);
+  // The controller corrects the message at the end of a run.
+  await patchStatus({ message: "outdated" });
+  await cluster.waitFor(replicatedVolumes, id, ({ status }) => status!.message !== "outdated");
+  assert.equal(cluster.node("n2").volumes.get(id), copy);
+
+  cluster.node("n1").report = {};
+  await cluster.waitFor(replicatedVolumes, id, ({ status }) => status!.current.length === 2);
+  assert.notEqual(cluster.node("n2").volumes.get(id), copy);
+});

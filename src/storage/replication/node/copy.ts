@@ -52,6 +52,7 @@ export class Copy {
   #keyGeneration: string | undefined;
   #failures = 0;
   #isMountable = false;
+  #nextSectorBytes: number | undefined;
   #abandoning: Promise<void> | undefined;
 
   constructor(context: CopyContext, volume: Volume, minor: number) {
@@ -85,7 +86,7 @@ export class Copy {
       lastWriteTime: timestamp(mtimeMs),
       hasPods: (await this.#context.pods.list(this.#volume.id)).length > 0,
       isMounted: await isOpen(this.#volume),
-      isShuttingDown: this.isShuttingDown,
+      mustDetach: this.isShuttingDown || (device !== undefined && this.#nextSectorBytes !== undefined),
       connectAttempts: this.#connectAttempts,
       syncedPercent: device && Math.floor(100 * (1 - device.outOfSyncBytes / size)),
       failures: this.#failures || undefined,
@@ -115,6 +116,7 @@ export class Copy {
     await sleep(Math.min(this.#failures * attachDelay.stepMs, attachDelay.maxMs));
     try {
       await this.detach();
+      await this.#recordSectorSize();
       const drbd = await this.drbd();
       await withLoopDevices(this.#volume, async (data, metadata) => {
         if (reset) await drbd.createMetadata(metadata);
@@ -174,15 +176,9 @@ export class Copy {
     await this.detach();
   }
 
-  /** The copy becomes stale, and catches up once the protocol has attached it again. */
-  async setSectorSize(sectorBytes: number): Promise<void> {
-    const { device, sync } = await this.observe();
-    if (device?.role !== "Secondary" || (sync === "complete" && device.link !== "Connected"))
-      throw new Error("this copy may have to serve the volume");
-    if (device.disk === "Failed") throw new Error("this copy's disk has failed");
-    await this.detach();
-    const { store } = this.#context;
-    this.#volume = await store.update(this.#volume.id, async (volume) => ({ ...volume, sectorBytes }));
+  /** The protocol retires the copy, and attaches it again. Until then, the volume may need this copy's device. */
+  setSectorSize(sectorBytes: number): void {
+    this.#nextSectorBytes = sectorBytes;
   }
 
   /** Grows the device of a primary without a current peer to its image. Returns whether it did. */
@@ -234,6 +230,13 @@ export class Copy {
       logger.warn("failed to save the state of a replicated volume", { id, error: errorMessage(error) });
     }
     await this.exporter.whileDisconnected(async () => (await this.drbd()).abandon());
+  }
+
+  async #recordSectorSize(): Promise<void> {
+    const [{ store }, sectorBytes] = [this.#context, this.#nextSectorBytes];
+    if (sectorBytes === undefined) return;
+    this.#volume = await store.update(this.#volume.id, async (volume) => ({ ...volume, sectorBytes }));
+    this.#nextSectorBytes = undefined;
   }
 
   async #hasDiskError(): Promise<boolean> {

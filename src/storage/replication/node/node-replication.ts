@@ -258,7 +258,10 @@ export class NodeReplication {
   }
 
   setSectorSize({ id, sectorBytes }: RequestOf<"setSectorSize">): Promise<void> {
-    return this.#withVolume(id, async () => this.#copies.get(id)?.setSectorSize(sectorBytes));
+    return this.#withVolume(id, async () => {
+      this.#copies.get(id)?.setSectorSize(sectorBytes);
+      this.refresh(id);
+    });
   }
 
   /** Expands a copy. Unlike a mount, which also finishes an expansion, this may leave a stale peer too small. */

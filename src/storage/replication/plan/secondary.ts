@@ -38,8 +38,10 @@ export function* ensureSecondary(context: VolumeContext): Plan<SecondaryResult> 
     });
   if (!context.isReady(primary) || reportOf(status, primary)?.state !== "Primary")
     return { isReplacing: false };
-  // A discarded copy can be replaced on its own node only after the primary has dropped it.
-  if (secondary === undefined && status.current.length > 1) return { isReplacing: true };
+  // A discarded copy can be replaced on its own node only after the primary has dropped it, and has saved that.
+  // Otherwise, a verification would wait for the copy set of the deleted copy.
+  const isPrimaryAlone = status.current.length === 1 && reportOf(status, primary)?.epoch === status.epoch;
+  if (secondary === undefined && !isPrimaryAlone) return { isReplacing: true };
   const siblingNodes = yield* nodesOfSibling(context);
   const { suitable, reasons } = candidateNodes(context, siblingNodes);
   if (secondary === undefined || secondary === moveFrom || (yield* isLost(context, secondary)))

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { CopyReport, ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import { reconcileCopy } from "./copy.ts";
-import type { DeviceState, LocalCopy } from "./steps.ts";
+import type { DeviceState, LocalCopy, Step } from "./steps.ts";
 import { initialStatus } from "./verification.ts";
 
 interface Situation {
@@ -14,6 +14,12 @@ interface Situation {
 
 /** Returns the changes that the node makes after its report. By default, "a" is the only current node, and in sync with "b". */
 function changesOf(node: "a" | "b", situation: Situation): string {
+  const [report, ...changes] = stepsOf(node, situation).map(({ name }) => name);
+  assert.equal(report, "writeStatus");
+  return changes.join(" ");
+}
+
+function stepsOf(node: "a" | "b", situation: Situation): Step[] {
   const status: ReplicationStatus = {
     ...initialStatus("a"),
     datastoreId: "id",
@@ -41,18 +47,17 @@ function changesOf(node: "a" | "b", situation: Situation): string {
     isAbandoned: false,
     hasPods: false,
     isMounted: false,
-    isShuttingDown: false,
+    mustDetach: false,
     hasWaitedForPeer: false,
     connectAttempts: 0,
     ...situation.copy,
   };
   const reads: Record<string, unknown> = { readStatus: status, readDatastoreId: "id", observe: copy };
-  const changes: string[] = [];
+  const changes: Step[] = [];
   const steps = reconcileCopy(node);
   for (let next = steps.next(); !next.done; next = steps.next(reads[next.value.name]))
-    if (!(next.value.name in reads)) changes.push(next.value.name);
-  assert.equal(changes.shift(), "writeStatus");
-  return changes.join(" ");
+    if (!(next.value.name in reads)) changes.push(next.value);
+  return changes;
 }
 
 const moving = { current: ["a", "b"], desiredPrimary: "b" };
@@ -69,7 +74,7 @@ test("a frozen primary competes with a takeover only if it has pods", () => {
 });
 
 test("a secondary that shuts down stays connected until the primary has dropped it", () => {
-  const [current, copy] = [["a", "b"], { isShuttingDown: true }];
+  const [current, copy] = [["a", "b"], { mustDetach: true }];
   assert.equal(changesOf("b", { status: { current }, copy }), "");
   const copies = [{ node: "b", state: "Synced", epoch: 0 } as const];
   assert.equal(changesOf("a", { status: { current, copies } }), servesAlone);
@@ -134,4 +139,13 @@ test("a stale copy withdraws its report before it gives up its synced state", ()
 
 test("a deposed primary disconnects before it is demoted", () => {
   assert.equal(changesOf("a", { status: { primary: "b", current: ["b"] } }), "disconnect demote detach");
+});
+
+test("a copy with an interrupted sync is distrusted after a recovery has lost its forced promotion", () => {
+  const attach = stepsOf("a", { copy: { sync: "started", device: undefined } }).at(-1);
+  assert.deepEqual(attach, { name: "attach", args: [{ reset: true }] });
+  const device = { role: "Secondary", disk: "Inconsistent", link: "StandAlone" } as const;
+  assert.equal(changesOf("a", { device }), "");
+  assert.match(JSON.stringify(stepsOf("a", { device })), /"error":"its data is inconsistent"/);
+  assert.doesNotMatch(JSON.stringify(stepsOf("a", { device, status: { forcedEpoch: 0 } })), /"error"/);
 });

@@ -50,14 +50,14 @@ function* runPrimary(node: string, status: ReplicationStatus, copy: LocalCopy): 
     // The disk may have failed to record an error, so a peer that has kept running gets the chance to take over.
     if (!copy.hasWaitedForPeer && !isIdle(status, peer)) return;
   }
-  const isForced = status.forcedEpoch === status.epoch;
-  if (device === undefined) return yield* attach({ reset: isForced && copy.sync === "started" });
+  // A forced copy may have the gaps of an interrupted sync, even if an older datastore has lost `forcedEpoch`.
+  if (device === undefined) return yield* attach({ reset: copy.sync === "started" });
   if (device.disk === "Failed") {
     // DRBD would keep acknowledging writes with a peer that has caught up, but is not current.
     if (device.link !== "StandAlone") yield* step("disconnect");
     return yield* detachIfUnused(copy);
   }
-  if (device.disk === "Inconsistent" && !isForced) return;
+  if (device.disk === "Inconsistent" && status.forcedEpoch !== status.epoch) return;
   // A takeover starts by disconnecting. An unused primary does not race against it.
   const isPeerTakingOver = peer !== undefined && peer === status.desiredPrimary && !isIdle(status, peer);
   if (isPeerTakingOver && device.isFrozen && !copy.hasPods) return;
@@ -94,7 +94,7 @@ function* runStale(node: string, status: ReplicationStatus, copy: LocalCopy): St
     if (!copy.hasPods) yield* step("detach");
     return;
   }
-  const isWanted = status.secondary === node && !copy.isShuttingDown;
+  const isWanted = status.secondary === node && !copy.mustDetach;
   if (device === undefined) {
     // DRBD counts synchronized blocks as done before they are durable, so an interrupted sync may have left gaps.
     if (isWanted) yield* attach({ reset: copy.sync === "started" });
@@ -211,10 +211,17 @@ function* publish(status: ReplicationStatus, report: CopyReport): Steps<Replicat
   return updated;
 }
 
-function reportOn(node: string, copy: LocalCopy | undefined, { epoch, primary }: CopySet): CopyReport {
+function reportOn(
+  node: string,
+  copy: LocalCopy | undefined,
+  { epoch, primary, forcedEpoch }: ReplicationStatus,
+): CopyReport {
   if (copy === undefined) return { node, state: "Missing", epoch };
-  const address = copy.isShuttingDown && node !== primary ? undefined : copy.address;
-  const { device, hasPods, isMounted, failures, error } = copy;
+  const address = copy.mustDetach && node !== primary ? undefined : copy.address;
+  const { device, hasPods, isMounted, failures } = copy;
+  // Without an error, `volumes promote` would take this copy for available, and refuse.
+  const needsForce = node === primary && device?.disk === "Inconsistent" && forcedEpoch !== epoch;
+  const error = copy.error ?? (needsForce ? "its data is inconsistent" : undefined);
   const state = stateOf(copy);
   const inUse = device?.role === "Primary" && (hasPods || isMounted);
   const syncedPercent = state === "Syncing" ? copy.syncedPercent : undefined;

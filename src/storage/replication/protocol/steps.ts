@@ -63,8 +63,8 @@ export interface LocalCopy extends SavedState {
   device: DeviceState | undefined;
   hasPods: boolean;
   isMounted: boolean;
-  /** Whether the host is shutting down, as opposed to only this process. */
-  isShuttingDown: boolean;
+  /** Retires a secondary: its host is shutting down, or its device needs another sector size. */
+  mustDetach: boolean;
   /** Whether this node has reported for some seconds that it does not serve the volume. */
   hasWaitedForPeer: boolean;
   /** The calls of `connect` since the device was attached or last had a connection. */
