@@ -66,6 +66,18 @@ test("a step is retried while there is no leader, and waiting requests time out 
   await startUp.waitWithTimeout();
 });
 
+test("a request waits for a slow startup, but not for ever", async () => {
+  const [clock, step] = [new ManualClock(), Promise.withResolvers<void>()];
+  const startUp = new StartUp({ clock, logger, steps: [() => step.promise] });
+  const rejected = assert.rejects(startUp.waitWithTimeout(), /the datastore is being opened/);
+  await clock.advance(1_000);
+  const served = startUp.waitWithTimeout();
+  await clock.advance(9_000);
+  await rejected;
+  step.resolve();
+  await served;
+});
+
 test("a permanent error or close() fails the startup", async () => {
   const clock = new ManualClock();
   const broken = new StartUp({ clock, logger, steps: [() => Promise.reject(new RangeError("a bug"))] });

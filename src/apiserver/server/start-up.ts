@@ -6,10 +6,10 @@ import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 
 const retryIntervalMs = 250;
-/**
- * How long a network request waits for startup. This is long enough for a restart, but does not delay a failover much.
- */
-const requestWaitMs = 2_000;
+/** How long a network request waits for a startup that is blocked. A longer wait would delay the client's failover. */
+const blockedWaitMs = 2_000;
+/** The same for a startup that is only slow, as on a small or busy machine. */
+const slowWaitMs = 10_000;
 
 export class StartUp {
   readonly #clock: Clock;
@@ -19,7 +19,8 @@ export class StartUp {
   #isDone = false;
   /** True once startup has succeeded or failed. */
   #isSettled = false;
-  #reason = "the datastore is being opened";
+  /** The last error of the current step. */
+  #blockedBy: string | undefined;
   #retryDelay: { timer: Timer; end: () => void } | undefined;
   #closed = false;
   readonly #waiters = new Set<() => void>();
@@ -60,7 +61,13 @@ export class StartUp {
   async waitWithTimeout(): Promise<void> {
     if (this.#isDone) return;
     const timeout = new AbortController();
-    const timer = this.#clock.setTimer(requestWaitMs, () => timeout.abort(this.#startingError()));
+    const deadlineMs = this.#clock.monotonicMs() + slowWaitMs;
+    const check = (): void => {
+      if (this.#blockedBy !== undefined || this.#clock.monotonicMs() >= deadlineMs)
+        timeout.abort(this.#startingError());
+      else timer = this.#clock.setTimer(retryIntervalMs, check);
+    };
+    let timer = this.#clock.setTimer(blockedWaitMs, check);
     try {
       await this.waitWithSignal(timeout.signal);
     } finally {
@@ -85,6 +92,7 @@ export class StartUp {
   }
 
   async #runStep(step: () => Promise<void>): Promise<void> {
+    this.#blockedBy = undefined;
     for (;;) {
       if (this.#closed) throw new StatusError("ServiceUnavailable", "the API server is shutting down");
       try {
@@ -92,9 +100,9 @@ export class StartUp {
       } catch (error) {
         if (!isTransient(error)) throw error;
         const reason = errorMessage(error);
-        if (reason !== this.#reason)
+        if (reason !== this.#blockedBy)
           this.#logger.warn("the API server cannot start yet; retrying", { reason });
-        this.#reason = reason;
+        this.#blockedBy = reason;
       }
       await new Promise<void>((resolve) => {
         this.#retryDelay = { timer: this.#clock.setTimer(retryIntervalMs, resolve), end: resolve };
@@ -103,7 +111,8 @@ export class StartUp {
   }
 
   #startingError(): StatusError {
-    return new StatusError("ServiceUnavailable", `the API server is starting: ${this.#reason}`, {
+    const reason = this.#blockedBy ?? "the datastore is being opened";
+    return new StatusError("ServiceUnavailable", `the API server is starting: ${reason}`, {
       details: { retryAfterSeconds: 1 },
     });
   }
