@@ -68,6 +68,7 @@ export function createExecutor(world: World, host: Host): StepExecutor {
       device().setArmed(false);
     },
     promote({ force }) {
+      host.memory.hasNewSectorSize = false;
       device().promote(force);
       world.invariants.onPromoted(host);
     },

@@ -195,6 +195,12 @@ export class Copy {
     return true;
   }
 
+  async promote(options: { force: boolean }): Promise<void> {
+    // From now on, the peer follows this device's sector size.
+    this.#nextSectorBytes = undefined;
+    await (await this.drbd()).promote(options);
+  }
+
   async demote(): Promise<void> {
     if ((await this.observe()).hasPods) return this.abandon();
     // The device may still be open for an unmount or a snapshot that waits for frozen I/O.

@@ -199,7 +199,7 @@ export class CopyReconciler {
       seal: async () => (await copy.drbd()).seal(),
       arm: async () => (await copy.drbd()).arm(),
       disarm: async () => (await copy.drbd()).disarm(),
-      promote: async (options) => (await copy.drbd()).promote(options),
+      promote: (options) => copy.promote(options),
     };
   }
 
