@@ -82,7 +82,7 @@ export class ResourceRegistry {
 
   /**
    * Registers a kind and returns its resource. `storage` is the kind of the storage version, and defaults to `kind`. If
-   * the hub is already running, the caller must load the new cache with `WatchHub.load`.
+   * the hub is already running, call this from `load`.
    */
   add(
     kind: AnyKind,
@@ -120,12 +120,20 @@ export class ResourceRegistry {
     return resource;
   }
 
-  /** Switches a storage to another codec. `swap` runs in the same tick, to update the served resources atomically. */
-  recode(stored: StoredResource, codec: ObjectCodec, swap: () => void): Promise<void> {
-    return this.#hub.recode(stored.cache, codec, () => {
-      stored.codec = codec;
-      swap();
-    });
+  /**
+   * Reads a custom resource's objects with `codec`, and in the same tick calls `register` to add its versions. A new
+   * resource is therefore never served without its objects. If the promise rejects, nothing has changed.
+   */
+  async load(kind: AnyKind, codec: ObjectCodec, register: () => void): Promise<void> {
+    const stored = this.#storageOf(kind, true, codec);
+    try {
+      await this.#hub.load(stored.cache, codec, () => {
+        stored.codec = codec;
+        register();
+      });
+    } finally {
+      this.#removeIfUnused(stored);
+    }
   }
 
   remove(group: string, version: string, plural: string): void {
@@ -133,11 +141,7 @@ export class ResourceRegistry {
     const resource = this.#resources.get(key);
     if (resource === undefined) return;
     this.#resources.delete(key);
-    const stored = resource.stored;
-    if (stored !== undefined && ![...this.#resources.values()].some((each) => each.stored === stored)) {
-      this.#stored.delete(stored.keyPrefix);
-      this.#hub.removeCache(stored.keyPrefix);
-    }
+    if (resource.stored !== undefined) this.#removeIfUnused(resource.stored);
     this.#notifyChange(resource);
   }
 
@@ -182,6 +186,12 @@ export class ResourceRegistry {
     const stored = { keyPrefix, codec, cache: this.#hub.addCache(codec, keyPrefix) };
     this.#stored.set(keyPrefix, stored);
     return stored;
+  }
+
+  #removeIfUnused(stored: StoredResource): void {
+    if (this.#resources.values().some((each) => each.stored === stored)) return;
+    this.#stored.delete(stored.keyPrefix);
+    this.#hub.removeCache(stored.keyPrefix);
   }
 
   #notifyChange(removed?: Resource): void {

@@ -31,10 +31,8 @@ export class WatchHub {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #caches = new Map<string, ResourceCache>();
-  /** Caches that are loading after startup, by key prefix, with the events that arrived in the meantime. */
+  /** The caches that `load` is reading, by key prefix, with the events that arrived in the meantime. */
   readonly #loading = new Map<string, WatchEvent[]>();
-  /** The same for caches that keep serving while they are reloaded by `recode`. */
-  readonly #recoding = new Map<string, WatchEvent[]>();
   readonly #waiters = new Set<Waiter>();
   readonly #progressListeners = new Set<(revision: number) => void>();
   #revision = 0;
@@ -73,40 +71,27 @@ export class WatchHub {
     this.#caches.get(keyPrefix)?.terminateWatchers();
     this.#caches.delete(keyPrefix);
     this.#loading.delete(keyPrefix);
-    this.#recoding.delete(keyPrefix);
-  }
-
-  /** Loads a cache that was added while the hub runs. */
-  async load(cache: ResourceCache): Promise<void> {
-    const buffered: WatchEvent[] = [];
-    this.#loading.set(cache.keyPrefix, buffered);
-    const { kvs, revision } = await this.#readAll(cache.keyPrefix, `${cache.keyPrefix.slice(0, -1)}0`);
-    if (this.#loading.get(cache.keyPrefix) !== buffered) return;
-    this.#loading.delete(cache.keyPrefix);
-    cache.replace(kvs, revision);
-    this.#retryUnreadable();
-    for (const event of buffered) if (event.kv.modRevision > revision) cache.apply(event);
   }
 
   /**
-   * Reloads a cache, optionally with another codec. The cache keeps serving its old entries until the read is complete.
-   * Then, in one tick, its entries are replaced, its watchers are terminated, and `swap` is called.
+   * Reads a cache's objects while the hub runs, optionally with another codec. The cache keeps its old entries until the
+   * read is complete. Then, in one tick, its entries are replaced, its watchers are terminated, and `swap` is called.
+   * If the promise rejects, none of that has happened.
    */
-  async recode(cache: ResourceCache, codec: ObjectCodec | undefined, swap: () => void): Promise<void> {
+  async load(cache: ResourceCache, codec?: ObjectCodec, swap?: () => void): Promise<void> {
     const { keyPrefix } = cache;
+    if (this.#caches.get(keyPrefix) !== cache) throw interruptedError();
     const buffered: WatchEvent[] = [];
-    this.#recoding.set(keyPrefix, buffered);
-    const { kvs, revision } = await this.#readAll(keyPrefix, `${keyPrefix.slice(0, -1)}0`).catch(
-      (error: unknown) => {
-        if (this.#recoding.get(keyPrefix) === buffered) this.#recoding.delete(keyPrefix);
-        throw error;
-      },
-    );
-    if (this.#recoding.get(keyPrefix) !== buffered || this.#caches.get(keyPrefix) !== cache) return;
-    this.#recoding.delete(keyPrefix);
-    cache.replace(kvs, revision, codec);
-    for (const event of buffered) if (event.kv.modRevision > revision) cache.apply(event);
-    swap();
+    this.#loading.set(keyPrefix, buffered);
+    try {
+      const { kvs, revision } = await this.#readAll(keyPrefix, `${keyPrefix.slice(0, -1)}0`);
+      if (this.#loading.get(keyPrefix) !== buffered) throw interruptedError();
+      cache.replace(kvs, revision, codec);
+      for (const event of buffered) if (event.kv.modRevision > revision) cache.apply(event);
+      swap?.();
+    } finally {
+      if (this.#loading.get(keyPrefix) === buffered) this.#loading.delete(keyPrefix);
+    }
     this.#retryUnreadable();
   }
 
@@ -179,6 +164,7 @@ export class WatchHub {
       if (list === undefined) byPrefix.set(prefix, [kv]);
       else list.push(kv);
     }
+    // A read in progress may be older, and would never get the events in between.
     this.#loading.clear();
     for (const [prefix, cache] of this.#caches) cache.replace(byPrefix.get(prefix) ?? [], revision);
     this.#retryUnreadable();
@@ -220,10 +206,8 @@ export class WatchHub {
     for (const event of events) {
       const prefix = this.#prefixOf(event.kv.key);
       if (prefix === undefined) continue;
-      this.#recoding.get(prefix)?.push(event);
-      const buffered = this.#loading.get(prefix);
-      if (buffered !== undefined) buffered.push(event);
-      else this.#caches.get(prefix)?.apply(event);
+      this.#loading.get(prefix)?.push(event);
+      this.#caches.get(prefix)?.apply(event);
       if (event.kv.failure !== undefined) this.#retryUnreadable(true);
     }
     this.#advance(revision);
@@ -251,8 +235,7 @@ export class WatchHub {
         this.#logger.error("failed to decrypt stored object", { key, error: failure.message });
       this.#loggedFailures.add(failure.message);
       const [found] = (await this.#backend.range({ key, serializable: true })).kvs;
-      if (found?.failure === undefined && !this.#recoding.has(cache.keyPrefix))
-        await this.recode(cache, undefined, () => undefined);
+      if (found?.failure === undefined && !this.#loading.has(cache.keyPrefix)) await this.load(cache);
     };
     this.#unreadableRetry ??= this.#clock.setTimer(unreadableRetryMs, () => {
       void Promise.allSettled(this.#caches.values().map(retry)).then(() => {
@@ -307,4 +290,8 @@ export class WatchHub {
     const long = key.slice(0, second + 1);
     return this.#caches.has(long) ? long : undefined;
   }
+}
+
+function interruptedError(): StatusError {
+  return new StatusError("ServiceUnavailable", "the watch cache was replaced while it was loading");
 }

@@ -11,7 +11,6 @@ import type { Clock, Logger, Random, Timer } from "#lib/base/ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { RemoteConversion } from "#apiserver/registry/cache/converted-entries.ts";
 import type { ResourceCache } from "#apiserver/registry/cache/resource-cache.ts";
-import type { WatchHub } from "#apiserver/registry/cache/watch-hub.ts";
 import { equalJson } from "#lib/base/json.ts";
 import type { ResourceRegistry, StoredResource } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
@@ -35,7 +34,6 @@ export class CrdController {
   readonly metrics = new Metrics();
   readonly #meter = loopMeter(this.metrics, queueName);
   readonly #registry: ResourceRegistry;
-  readonly #hub: WatchHub;
   readonly #handler: HttpHandler;
   readonly #webhooks: WebhookClient;
   readonly #clock: Clock;
@@ -54,7 +52,6 @@ export class CrdController {
 
   constructor(options: {
     registry: ResourceRegistry;
-    hub: WatchHub;
     /** Must not wait for startup, because this controller is part of startup. */
     handler: HttpHandler;
     webhooks: WebhookClient;
@@ -63,7 +60,6 @@ export class CrdController {
     logger: Logger;
   }) {
     this.#registry = options.registry;
-    this.#hub = options.hub;
     this.#handler = options.handler;
     this.#webhooks = options.webhooks;
     this.#clock = options.clock;
@@ -74,8 +70,9 @@ export class CrdController {
     ]);
   }
 
-  /** Resolves once all CRDs that are already established are served. */
+  /** Resolves once all CRDs that are already established are served. It may be called again after a failure. */
   async start(): Promise<void> {
+    for (const crd of this.#listCrds()) if (isEstablished(crd)) await this.#serve(crd);
     const services = this.#apiServiceCache();
     // No CRD is named ".GROUP", so this key reconciles only the group's APIServices.
     const onService = (name: string): void => this.#enqueue(`.${groupOf(name)}`);
@@ -83,10 +80,8 @@ export class CrdController {
       this.#crdStorage().cache.subscribe((event) => this.#enqueue(event.entry.name)),
       services.subscribe((event) => onService(event.entry.name)),
     );
-    for (const crd of this.#listCrds()) {
-      if (isEstablished(crd)) await this.#serve(crd);
-      this.#enqueue(nameOf(crd));
-    }
+    // A served CRD may have been deleted meanwhile.
+    for (const name of [...this.#served.keys(), ...this.#listCrds().map(nameOf)]) this.#enqueue(name);
     for (const each of services.list("")) onService(each.name);
   }
 
@@ -203,19 +198,9 @@ export class CrdController {
         if (!isServed(version.name)) this.#registry.remove(group, version.name, names.plural);
       this.#served.set(name, crd);
     };
-    const existing = previous === undefined ? undefined : this.#stored(previous);
-    if (existing !== undefined && resources.length > 0) {
-      // Open watches are closed, as they are upstream, because later events would follow a different schema.
-      await this.#registry.recode(existing, codec, register);
-      return;
-    }
-    register();
-    const stored = this.#stored(crd);
-    if (stored !== undefined) await this.#hub.load(stored.cache);
-  }
-
-  #stored({ spec }: CustomResourceDefinition): StoredResource | undefined {
-    return this.#registry.findAnyVersion(spec.group, spec.names.plural)?.stored;
+    // Open watches are closed, as they are upstream, because later events would follow a different schema.
+    if (resources[0] === undefined) register();
+    else await this.#registry.load(resources[0].kind, codec, register);
   }
 
   #conversionOf(crd: CustomResourceDefinition): RemoteConversion | undefined {
