@@ -135,6 +135,20 @@ describe("volume images", { skip }, () => {
     assert.ok(isReserved("raw"));
   });
 
+  test("a start leaves the modification time of a replicated volume's copy, which dates its last write", async (t) => {
+    const { store, start, create, imageOf, isReserved } = await setUp(t, "ext4", "64M");
+    await create("copy", 4, {}, { isBlock: true });
+    await store.update("copy", async (volume) => ({ ...volume, drbdMinor: 0 }));
+    fs.utimesSync(imageOf("copy"), 1000, 1000);
+    // `untrash` waits for the lock that the recovery holds.
+    const restart = async () => (await start()).untrash("copy");
+    await restart();
+    assert.equal(fs.statSync(imageOf("copy")).mtimeMs, 1_000_000);
+    await must("fallocate", ["--punch-hole", "-l", "1M", imageOf("copy")]);
+    await restart();
+    assert.ok(isReserved("copy"));
+  });
+
   test("reserved space is counted once, and the published capacity can be claimed", async (t) => {
     const { store, create, placement, disk, imageOf } = await setUp(t, "ext4", "1G");
     await create("one", 600);

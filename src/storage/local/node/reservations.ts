@@ -77,7 +77,8 @@ export class Reservations {
     // Releases up to 0.2.0 made reflink copies. Overwriting a shared block takes a new block.
     const sharedBytes =
       hostFsType === "xfs" ? 1024 * Number(await tools.run(["bash", "-c", countShared, "count", image])) : 0;
-    if ((await holeBytes(volume)) + sharedBytes > (await reservableBytes(this.#context, volume.directory)))
+    const neededBytes = (await holeBytes(volume)) + sharedBytes;
+    if (neededBytes > (await reservableBytes(this.#context, volume.directory)))
       throw new Error("the disk has too little free space");
     if (hostFsType === "btrfs" && !/^\S*C/.test(await tools.run(["lsattr", image])))
       throw new Error("the image is a copy-on-write file on btrfs; a clone of the PVC will not be");
@@ -85,6 +86,8 @@ export class Reservations {
       const argv = ["xfs_io", "-c", `funshare 0 ${(await stat(image)).size}`, image];
       await tools.run(argv, { lock: volume.directory, isLong: true });
     }
+    // Preallocating sets the modification time, which dates the last write to a copy of a replicated volume.
+    if (neededBytes === 0 && volume.drbdMinor !== undefined) return;
     await preallocate(tools, volume);
     if ((await holeBytes(volume)) > 0)
       throw new Error("the host's file system does not support preallocation");
