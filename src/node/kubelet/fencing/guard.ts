@@ -129,6 +129,8 @@ export class FencingGuard {
    */
   async close(): Promise<void> {
     const { clock } = this.#options;
+    // This expiry is intended, and the kubelet has already stopped.
+    this.#hasReportedExpiry = true;
     this.expire();
     await waitUntil(() => this.covered.length === 0, {
       clock,

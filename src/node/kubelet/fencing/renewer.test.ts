@@ -186,7 +186,7 @@ test("a failed withdrawal or a host shutdown stops the covered pods and leaves t
     const host = await healthyHost();
     if (method === "close") host.api.fault = "partitioned";
     await host.stopProcess(method);
-    assert.deepEqual([(await host.promise())?.state, host.askedToStop[0]], ["promised", "db-0"]);
+    assert.deepEqual([(await host.promise())?.state, host.askedToStop], ["promised", ["db-0"]]);
     await assertRunningWithoutReset(host, ["local-0", "web"]);
   }
 });
