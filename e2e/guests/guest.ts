@@ -16,12 +16,15 @@ import { kernelPath } from "./kernel.ts";
 import { inNetwork } from "./network.ts";
 
 const resetMessage = "the guest was reset";
+/** User-mode Linux drops a timer signal that arrives within the previous one's handler, and then waits for it for ever. */
+const runKernel = `(exec -a /bin/false "$@") & kernel=$!
+  (sleep 5; while kill -ALRM $kernel; do sleep 1; done) & wait $kernel`;
 /**
  * Boots the kernel again after each reset, in a new PID namespace that leaves no process behind. User-mode Linux would
  * reboot by executing its argv[0] with the tap device still open, so argv[0] is `false`.
  */
 const firmware = `mount --mkdir --bind "$1" share/trivet && mount -t tmpfs -o huge=always tmpfs /dev/shm && shift || exit
-until TMPDIR=/dev/shm unshare --pid --fork bash -c '(exec -a /bin/false "$@"); exit $?' boot "$@"; do
+until TMPDIR=/dev/shm unshare --pid --fork bash -c '${runKernel}' boot "$@"; do
   echo "${resetMessage}"
   rm -rf /dev/shm/* share/*.taken
   sleep 1
@@ -142,6 +145,8 @@ export class Guest {
       `systemd.hostname=${this.name}`,
       ..."mem=1400M root=/dev/ubda rw rootflags=discard uml_dir=/dev/shm drbd.minor_count=1".split(" "),
       ..."apparmor=0 audit=0 con=null con0=null,fd:1 con1=null ssl=null".split(" "),
+      // With io_uring, user-mode Linux 6.12 corrupts the memory of processes. Linux 6.1 ignores the parameter.
+      "sysctl.kernel.io_uring_disabled=2",
     ];
     // Each system call in the guest switches between two host processes, which is much faster on a single CPU.
     const pinned = ["taskset", "--cpu-list", String((this.#number - 1) % availableParallelism())];
