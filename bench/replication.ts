@@ -8,7 +8,6 @@
  */
 import { parseArgs } from "node:util";
 import { GuestCluster } from "../e2e/guests/cluster.ts";
-import { postgresPrograms } from "../scripts/test-programs/clients.ts";
 import { outageEvents } from "./replication/events.ts";
 import { measureMemory } from "./replication/memory.ts";
 import { measureOutages } from "./replication/outage.ts";
@@ -42,7 +41,6 @@ if (unknown !== undefined) {
   process.exit(1);
 }
 
-if (!postgresPrograms.isInstalled) await postgresPrograms.install();
 await cluster.use(async () => {
   const events = outageEvents.filter(({ name }) => selected.includes(name));
   if (events.length > 0) await measureOutages(cluster, events, rounds);

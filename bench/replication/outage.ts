@@ -41,10 +41,12 @@ async function createDatabase(
   { parameters, extraMiB = 0 }: VolumeSetup,
 ): Promise<Database> {
   const database = new Database(cluster);
-  await database.create({
-    storageClass: await replicatedClass(cluster, parameters),
-    size: `${256 + extraMiB}Mi`,
-  });
+  const storageClass = await replicatedClass(cluster, parameters);
+  // On two cores, n3 shares its CPU with n1. Real copies have one each.
+  await cluster.kubectl(["cordon", "n3"]);
+  await database
+    .create({ storageClass, size: `${256 + extraMiB}Mi` })
+    .finally(() => cluster.kubectl(["uncordon", "n3"]));
   const fill = `fio --name=extra --directory=${mountPointOnNode} --size=${extraMiB}M --rw=write --bs=1M --direct=1 --buffer_pattern=1`;
   if (extraMiB > 0) await (await database.node()).must(fill);
   return database;

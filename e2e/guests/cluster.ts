@@ -4,6 +4,9 @@ import { existsSync, globSync, mkdirSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
+import { findExecutable } from "#lib/host/paths.ts";
+import { installPackages } from "#ops/service/preflight.ts";
+import { postgresPrograms } from "../../scripts/test-programs/clients.ts";
 import { must, root, waitFor } from "../harness/harness.ts";
 import { buildPostgresImage } from "../harness/postgres.ts";
 import { extractCredentials, fetchCredentials, kubeconfig, kubectlAt, readPath } from "./api.ts";
@@ -57,6 +60,8 @@ export class GuestCluster {
 
   /** Forms the cluster, and imports the PostgreSQL image. With `hasWitness`, the last guest becomes a witness. */
   async form({ hasWitness = false } = {}): Promise<void> {
+    if (!postgresPrograms.isInstalled) await postgresPrograms.install();
+    if (!findExecutable("busybox")) await installPackages(["busybox-static"]);
     const first = this.guest("n1");
     const nodes = hasWitness ? this.guests.slice(0, -1) : this.guests;
     const token = randomUUID();

@@ -2,7 +2,6 @@
 import { spawnSync } from "node:child_process";
 import { Command, Option } from "commander";
 import { errorMessage } from "#lib/base/errors.ts";
-import { postgresPrograms } from "../../scripts/test-programs/clients.ts";
 import { GuestCluster } from "./cluster.ts";
 import { heal, inNetwork, partition } from "./network.ts";
 
@@ -20,7 +19,6 @@ command("up", "replace the guests with a new cluster")
   .option("--bare", "boot the guests without forming a cluster")
   .action(async ({ count, witness, bare }: { count: string; witness?: true; bare?: true }) => {
     if (witness && count === "1") throw new Error("--witness needs more than one guest");
-    if (!postgresPrograms.isInstalled) await postgresPrograms.install();
     await cluster.create(Number(count));
     if (!bare) await cluster.form({ hasWitness: witness === true });
   });
