@@ -1,6 +1,6 @@
 /** The events that interrupt the writes to a replicated volume. A guest that is left off returns once writes have resumed. */
 import type { GuestCluster } from "../../e2e/guests/cluster.ts";
-import { mountPointOnNode } from "../../e2e/guests/database.ts";
+import { databaseName, mountPointOnNode } from "../../e2e/guests/database.ts";
 import type { Guest } from "../../e2e/guests/guest.ts";
 import { Scenario } from "../../e2e/storage/replicated/scenario.ts";
 import type { Pair } from "../../e2e/storage/replicated/volume.ts";
@@ -8,8 +8,6 @@ import type { Pair } from "../../e2e/storage/replicated/volume.ts";
 export interface VolumeSetup {
   /** Without parameters, the volume has the add-on's own StorageClass. */
   parameters?: Record<string, string>;
-  /** Data next to the database, which has 256 MiB. */
-  extraMiB?: number;
 }
 
 export interface OutageEvent {
@@ -40,6 +38,12 @@ export const outageEvents: readonly OutageEvent[] = [
     target: "8 s",
     setup: standard,
     run: ({ primary, secondary }) => secondary.cutPower().then(() => primary.must(fillSendBuffer)),
+  },
+  {
+    name: "pod",
+    title: "deletion of the pod, for comparison",
+    setup: standard,
+    run: (_, cluster) => cluster.kubectl(["delete", "pod", `${databaseName}-0`]),
   },
   {
     name: "poweroff",
@@ -83,9 +87,9 @@ export const outageEvents: readonly OutageEvent[] = [
   },
   {
     name: "backup",
-    title: "backup of a 1 GiB volume",
+    title: "backup of the volume",
     target: "2 s",
-    setup: { extraMiB: 768 },
+    setup: standard,
     run: (_, cluster) => new Scenario(cluster).backUp(),
   },
 ];

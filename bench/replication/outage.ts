@@ -1,7 +1,7 @@
 /** Measures the longest time in which PostgreSQL acknowledges no write, from an event until its volume is Healthy. */
 import { sleep } from "#lib/async/wait.ts";
 import type { GuestCluster } from "../../e2e/guests/cluster.ts";
-import { Database, databaseName, mountPointOnNode } from "../../e2e/guests/database.ts";
+import { Database, databaseName } from "../../e2e/guests/database.ts";
 import { Ledger } from "../../e2e/guests/ledger.ts";
 import { enableReplication, ObservedVolume, replicatedClass } from "../../e2e/storage/replicated/volume.ts";
 import { logProgress } from "../datastore/options.ts";
@@ -36,19 +36,12 @@ export async function measureOutages(
   }
 }
 
-async function createDatabase(
-  cluster: GuestCluster,
-  { parameters, extraMiB = 0 }: VolumeSetup,
-): Promise<Database> {
+async function createDatabase(cluster: GuestCluster, { parameters }: VolumeSetup): Promise<Database> {
   const database = new Database(cluster);
   const storageClass = await replicatedClass(cluster, parameters);
   // On two cores, n3 shares its CPU with n1. Real copies have one each.
   await cluster.kubectl(["cordon", "n3"]);
-  await database
-    .create({ storageClass, size: `${256 + extraMiB}Mi` })
-    .finally(() => cluster.kubectl(["uncordon", "n3"]));
-  const fill = `fio --name=extra --directory=${mountPointOnNode} --size=${extraMiB}M --rw=write --bs=1M --direct=1 --buffer_pattern=1`;
-  if (extraMiB > 0) await (await database.node()).must(fill);
+  await database.create({ storageClass, size: "256Mi" }).finally(() => cluster.kubectl(["uncordon", "n3"]));
   return database;
 }
 
