@@ -17,6 +17,7 @@ type Storage = { storageClass: string; size: string } | { hostPath: string };
 
 export class Database implements LedgerStore {
   readonly protocol = "postgres";
+  readonly volumeCount = 1;
   readonly #cluster: GuestCluster;
 
   constructor(cluster: GuestCluster) {

@@ -25,6 +25,10 @@ export class FileStore implements LedgerStore {
     this.#claims = claims;
   }
 
+  get volumeCount(): number {
+    return this.#claims.length;
+  }
+
   /** Creates the pods. */
   async prepareLedger(): Promise<void> {
     const labels = { app: name };

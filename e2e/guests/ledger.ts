@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { startProcess } from "#lib/host/subprocess.ts";
 import type { ChildProcess } from "#lib/host/subprocess.ts";
-import { waitFor } from "../harness/harness.ts";
+import { until } from "#lib/testing/until.test-support.ts";
+import { waitFor, waitTimeoutMs } from "../harness/harness.ts";
 import { stateDir } from "./files.ts";
 import type { Guest } from "./guest.ts";
 import { inNetwork } from "./network.ts";
@@ -20,9 +21,15 @@ export interface Acknowledgement {
 /** An application that stores the rows. */
 export interface LedgerStore {
   readonly protocol: "postgres" | "lines";
+  readonly volumeCount: number;
   prepareLedger(): Promise<void>;
   /** Returns the stored IDs of each volume. */
   readLedger(): Promise<number[][]>;
+}
+
+/** A guest needs 40 to 100 ms to start a process, and so about ten seconds to create or bring up each further volume. */
+export function pollingFor(volumeCount: number): { timeoutMs: number; intervalMs: number } {
+  return { timeoutMs: waitTimeoutMs + (volumeCount - 1) * 20_000, intervalMs: 500 };
 }
 
 export class Ledger implements Disposable {
@@ -53,10 +60,14 @@ export class Ledger implements Disposable {
   /** Waits for the acknowledgement of a row that was sent after this call, to `guest` or to any guest. */
   waitForWrite(guest?: Guest): Promise<Acknowledgement> {
     const [calledMs, known] = [Date.now(), this.#rows.length];
-    return waitFor(`an acknowledged write on ${guest?.name ?? "any node"}`, () =>
+    const findRow = () =>
       this.#rows
         .slice(known)
-        .find(({ sentMs, address }) => sentMs > calledMs && (!guest || address === guest.address)),
+        .find(({ sentMs, address }) => sentMs > calledMs && (!guest || address === guest.address));
+    return until(
+      findRow,
+      `an acknowledged write on ${guest?.name ?? "any node"}`,
+      pollingFor(this.#store.volumeCount),
     );
   }
 

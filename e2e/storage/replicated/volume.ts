@@ -5,7 +5,8 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { localClassFields } from "#storage/local/plan/setup.ts";
 import type { GuestCluster } from "../../guests/cluster.ts";
 import type { Guest } from "../../guests/guest.ts";
-import { waitFor, waitTimeoutMs } from "../../harness/harness.ts";
+import { pollingFor } from "../../guests/ledger.ts";
+import { waitFor } from "../../harness/harness.ts";
 
 export const volumesPath = "/apis/storage.trivet.dev/v1/replicatedvolumes";
 
@@ -63,21 +64,19 @@ export class ObservedVolume {
   }
 
   static async of(cluster: GuestCluster, ...claims: string[]): Promise<ObservedVolume> {
-    // A guest formats all the volumes together, on one CPU.
-    const polling = { timeoutMs: waitTimeoutMs * claims.length, intervalMs: 700 };
     const names: string[] = [];
     for (const claim of claims) {
       const path = `/api/v1/namespaces/default/persistentvolumeclaims/${claim}`;
       const volumeName = async () =>
         (await cluster.get<{ spec: { volumeName?: string } }>(path)).spec.volumeName;
-      names.push(await until(volumeName, `PVC ${claim} to be bound`, polling));
+      names.push(await until(volumeName, `PVC ${claim} to be bound`, pollingFor(claims.length)));
     }
     return new ObservedVolume(cluster, names);
   }
 
   /** Waits until the volumes are Healthy and in use. Both kernels must agree, because a status can predate a fault. */
   waitUntilHealthy(): Promise<Pair> {
-    return waitFor("the volume to be Healthy", async () => {
+    const healthyPair = async (): Promise<Pair> => {
       const { items } = await this.#cluster.get<{ items: ReplicatedVolume[] }>(volumesPath);
       const pairs = this.#names.map((name) =>
         this.#healthyPair(items.find(({ metadata }) => metadata.name === name)),
@@ -89,7 +88,8 @@ export class ObservedVolume {
         this.#assertConnected(pair.secondary, "Secondary/Primary"),
       ]);
       return pair;
-    });
+    };
+    return until(healthyPair, "the volume to be Healthy", pollingFor(this.#names.length));
   }
 
   /** The volumes' pods must have been deleted. */
