@@ -2,15 +2,39 @@
 import { executeOn, HostError, runOn } from "#migration/hosts/host.ts";
 import type { Directory } from "./rsync.ts";
 
+export interface Usage {
+  allocatedBytes: number;
+  /** The sum of the files' lengths. */
+  apparentBytes: number;
+  inodes: number;
+}
+
+export interface FreeSpace {
+  bytes: number;
+  inodes: number;
+}
+
 /** Returns undefined if there is no such directory. */
-export async function measureBytes({ host, path }: Directory): Promise<number | undefined> {
+export function measureBytes(directory: Directory): Promise<number | undefined> {
+  return du(directory, "--block-size=1");
+}
+
+export async function measureUsage(directory: Directory): Promise<Usage> {
+  return {
+    allocatedBytes: (await measureBytes(directory)) ?? 0,
+    apparentBytes: (await du(directory, "--bytes")) ?? 0,
+    inodes: (await du(directory, "--inodes")) ?? 0,
+  };
+}
+
+async function du({ host, path }: Directory, flag: string): Promise<number | undefined> {
   // du prints the total even if it fails because a file has vanished.
-  const script = 'if [ -d "$0" ]; then du -sk "$0/"; else echo missing; fi';
-  const { stdout } = await executeOn(host, ["sh", "-c", script, path]);
+  const script = 'if [ -d "$0" ]; then du -s "$1" "$0/"; else echo missing; fi';
+  const { stdout } = await executeOn(host, ["sh", "-c", script, path, flag]);
   if (stdout === "missing\n") return undefined;
-  const kibibytes = Number.parseInt(stdout);
-  if (Number.isNaN(kibibytes)) throw new HostError(`failed to measure ${path} on node ${host.name}`);
-  return kibibytes * 1024;
+  const total = Number.parseInt(stdout);
+  if (Number.isNaN(total)) throw new HostError(`failed to measure ${path} on node ${host.name}`);
+  return total;
 }
 
 /** Ignores files of up to 1 MiB. `%S` is the allocated fraction of a file's length. */
@@ -20,11 +44,13 @@ export async function hasSparseFiles({ host, path }: Directory): Promise<boolean
 }
 
 /** Returns the free space of the file system on which the directory is or would be. */
-export async function freeBytesAt({ host, path }: Directory): Promise<number> {
+export async function freeSpaceAt({ host, path }: Directory): Promise<FreeSpace> {
   const script =
-    'path=$0; until [ -e "$path" ]; do path=$(dirname "$path"); done; stat -f -c "%a %S" "$path"';
-  const [blocks = 0, blockBytes = 0] = (await runOn(host, ["sh", "-c", script, path])).split(" ").map(Number);
-  return blocks * blockBytes;
+    'path=$0; until [ -e "$path" ]; do path=$(dirname "$path"); done; stat -f -c "%a %S %c %d" "$path"';
+  const output = await runOn(host, ["sh", "-c", script, path]);
+  const [blocks = 0, blockBytes = 0, totalInodes, inodes = 0] = output.split(" ").map(Number);
+  // Btrfs has no fixed number of inodes.
+  return { bytes: blocks * blockBytes, inodes: totalInodes === 0 ? Infinity : inodes };
 }
 
 /** Reports whether `to` is missing or empty, and is not `from` itself on a network file system. */

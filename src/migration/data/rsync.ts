@@ -20,8 +20,11 @@ export interface Transfer {
 
 export class RsyncError extends Error {
   override name = "RsyncError";
-  /** `vanished` and `partial` mean that all other files were transferred. */
-  readonly kind: "no-space" | "vanished" | "partial" | "other";
+  /**
+   * `no-space` means that rsync stopped, because it could not write a file's data. `refused` means that it could not
+   * create a file or set an attribute for lack of space. Then, and with `vanished` and `partial`, it transferred the rest.
+   */
+  readonly kind: "no-space" | "refused" | "vanished" | "partial" | "other";
 
   constructor(kind: RsyncError["kind"], message: string) {
     super(message);
@@ -78,8 +81,10 @@ export async function rsync(transfer: Transfer, flags: readonly string[]): Promi
   await once(client, "close").finally(() => server?.kill());
   if (client.exitCode === 0) return;
   const { from, to } = transfer;
+  const kind = errorKinds[client.exitCode ?? 0] ?? "other";
+  const kindIfFull = kind === "other" ? "no-space" : "refused";
   throw new RsyncError(
-    isFull ? "no-space" : (errorKinds[client.exitCode ?? 0] ?? "other"),
+    isFull ? kindIfFull : kind,
     `failed to copy ${from.path} from node ${from.host.name} to node ${to.host.name}: ${messages.join("; ") || "rsync was killed"}`,
   );
 }

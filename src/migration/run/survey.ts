@@ -4,7 +4,7 @@ import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { errorMessage, FatalError, toError } from "#lib/base/errors.ts";
-import { freeBytesAt, isVacant, measureBytes } from "#migration/data/directories.ts";
+import { freeSpaceAt, isVacant, measureBytes } from "#migration/data/directories.ts";
 import type { ImageTransfer } from "#migration/data/image-plan.ts";
 import { k3sRegistriesFile } from "#migration/hosts/distributions.ts";
 import { executeOn, findProgram, HostError, hostOf } from "#migration/hosts/host.ts";
@@ -165,7 +165,7 @@ async function checkVolume(
     );
   if (!(await isVacant(to, from)))
     throw refusal(`${path} already exists on node ${targetNode}. Move it away`);
-  const freeBytes = await freeBytesAt(to);
+  const { bytes: freeBytes } = await freeSpaceAt(to);
   if (freeBytes < usedBytes)
     throw noSpace(`${path} on node ${targetNode}`, freeBytes, usedBytes, "mount a disk there");
   return usedBytes;

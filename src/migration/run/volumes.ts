@@ -13,8 +13,15 @@ import { errorMessage, FatalError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { PersistentVolumeSpec } from "#kube/kinds/types/core-v1.d.ts";
-import { emptyDirectory, identifyDirectory, isVacant, measureBytes } from "#migration/data/directories.ts";
+import {
+  emptyDirectory,
+  identifyDirectory,
+  isVacant,
+  freeSpaceAt,
+  measureUsage,
+} from "#migration/data/directories.ts";
 import { copyFinal, copyLive, verifyLive } from "#migration/data/directory-copy.ts";
+import { isFull, nextSizeBytes } from "#migration/data/growth.ts";
 import { RsyncError } from "#migration/data/rsync.ts";
 import type { Directory, Transfer } from "#migration/data/rsync.ts";
 import { clusterStorage } from "#migration/data/storage.ts";
@@ -23,7 +30,7 @@ import type { Host } from "#migration/hosts/host.ts";
 import { Inventory } from "#migration/plan/inventory.ts";
 import type { VolumeTransfer } from "#migration/plan/plan.ts";
 import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
-import { headroom } from "#migration/plan/volumes.ts";
+import { copyDataAnnotation } from "#migration/plan/volumes.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { formatCount } from "#ops/undo/plan/step.ts";
 import { MigrationError, step } from "./migration.ts";
@@ -60,8 +67,6 @@ export const passes = {
 /** Well below the ten logins in progress that sshd allows. */
 const concurrency = 4;
 const progressIntervalMs = 5000;
-/** A volume runs out of space if the source has grown, if it has many small files, or while a large file is replaced. */
-const growth = { factor: 1.5, maxRounds: 8 };
 
 export function copyOf({ volumes }: MigrationState, transfer: VolumeTransfer): VolumeCopy | undefined {
   const keys = ["volume", "sourceNode", "path", "targetNode"] as const;
@@ -220,37 +225,49 @@ async function copyVolume(
       ),
     progressIntervalMs,
   );
-  for (let round = 0; ; round++) {
+  /** Returns the error if the volume is full: the source has grown, has many small files, or a large file has changed. */
+  async function attempt(to: Directory): Promise<RsyncError | undefined> {
     try {
-      await whileMounted(migration, copy, (path) => pass.run({ from, to: { host, path }, onProgress }, copy));
-      return saveState(migration);
+      await pass.run({ from, to, onProgress }, copy);
+      return undefined;
     } catch (error) {
-      if (!(error instanceof RsyncError && error.kind === "no-space")) throw error;
-      const fail = (cause: unknown): never => {
-        throw new FatalError(
-          "diskFull",
-          `node ${host.name} has no space for PVC ${claimOf(transfer)}: ${errorMessage(cause)}`,
-          { cause },
-        );
-      };
-      if (copy.id === undefined || round === growth.maxRounds) return fail(error);
-      const sizeBytes = await enlarge(migration, copy.targetNode, copy.id, from).catch(fail);
-      report(`${claimOf(transfer)}: the volume grows to ${formatVolumeSize(sizeBytes)}`);
+      if (!(error instanceof RsyncError && ["no-space", "refused"].includes(error.kind))) throw error;
+      if (error.kind === "no-space" || isFull(await freeSpaceAt(to))) return error;
+      throw new MigrationError(
+        `${error.message}. The volume is not full, so an extended attribute or ACL is too large for its file system: remove it, abort and add --volume-parameter fsType=xfs, or annotate the PersistentVolume ${copy.volume} with ${copyDataAnnotation}=false`,
+        { cause: error },
+      );
     }
+  }
+  const fail = (cause: unknown): never => {
+    const message = `node ${host.name} has no space for PVC ${claimOf(transfer)}: ${errorMessage(cause)}`;
+    throw new FatalError("diskFull", message, { cause });
+  };
+  for (;;) {
+    const error = await whileMounted(migration, copy, (path) => attempt({ host, path }));
+    if (error === undefined) return saveState(migration);
+    const sizeBytes = (await enlarge(migration, copy, from).catch(fail)) ?? fail(error);
+    report(`${claimOf(transfer)}: the volume grows to ${formatVolumeSize(sizeBytes)}`);
   }
 }
 
-async function enlarge({ storage }: Migration, node: string, id: string, from: Directory): Promise<number> {
-  const oldBytes = (await storage.call(node, "inspect", { id }))?.sizeBytes ?? 0;
-  const sizeBytes = Math.max(oldBytes * growth.factor, ((await measureBytes(from)) ?? 0) * headroom);
-  return (await storage.call(node, "grow", { id, sizeBytes })).sizeBytes;
+/** Returns the new size, or undefined if the copy cannot grow. */
+async function enlarge(
+  { storage }: Migration,
+  { id, targetNode }: VolumeCopy,
+  from: Directory,
+): Promise<number | undefined> {
+  if (id === undefined) return undefined;
+  const oldBytes = (await storage.call(targetNode, "inspect", { id }))?.sizeBytes ?? 0;
+  const sizeBytes = nextSizeBytes(oldBytes, await measureUsage(from));
+  return sizeBytes && (await storage.call(targetNode, "grow", { id, sizeBytes })).sizeBytes;
 }
 
-async function whileMounted(
+async function whileMounted<T>(
   migration: Migration,
   { id, targetNode, path }: VolumeCopy,
-  use: (path: string) => Promise<unknown>,
-): Promise<unknown> {
+  use: (path: string) => Promise<T>,
+): Promise<T> {
   if (id === undefined) return use(path);
   const mounted = await migration.storage.call(targetNode, "open", { id });
   return use(mounted).finally(() => closeVolume(migration, targetNode, id));
