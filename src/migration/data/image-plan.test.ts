@@ -45,7 +45,7 @@ test("imported images are required, pulled ones are optional, and private or sys
       ["r.test/unused:1", "n1", true, false],
       ["r.test/retagged:1", "n2", true, true],
       ["r.test:5000/public:1", "n2", false, false],
-      ["localhost:32000/app:1", "n2", true, true],
+      ["localhost:32000/app:1", "n2", false, false],
     ],
   );
 });

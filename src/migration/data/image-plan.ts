@@ -15,7 +15,10 @@ export interface NodeImage {
 }
 
 export interface ImageTransfer extends NodeImage {
-  /** The image may exist nowhere else, so all nodes get it. Any other image only saves this node a pull. */
+  /**
+   * The image may exist nowhere else, so all nodes get it. Any other image only saves this node a pull. It must not be
+   * shared, because a node falls back to a shared image if a pull fails, which would hide a newer tag.
+   */
   isSourceOnly: boolean;
   /** A workload cannot start without the copy. */
   isRequired: boolean;

@@ -21,8 +21,7 @@ export function listImages(draft: Draft): void {
   const containers = draft.workloads().flatMap(({ spec }) => containersOf(spec));
   draft.plan.images = [...Map.groupBy(containers, ({ image = "" }) => image)].map(([image, users]) => ({
     image,
-    isLocal:
-      isImageId(image) || users.some((each) => each.imagePullPolicy === "Never" || isOnLocalhost(each)),
+    isLocal: isImageId(image) || users.some((each) => each.imagePullPolicy === "Never"),
     sourceNodes: [...(holders.get(fullImageName(image)) ?? [])].sort(),
     sizeBytes: sizes.get(fullImageName(image)),
   }));

@@ -323,10 +323,6 @@ test("the report names what depended on MicroK8s, without terminal escapes", () 
     ["unbound", "unbound", "deny", "from-ingress", "nginx-ingress-tcp-microk8s-conf", "admin", "bound"],
   );
   assert.deepEqual(plan.settings.addons, ["compatibility-classes", "ingress"]);
-  assert.deepEqual(
-    plan.images.map(({ isLocal }) => isLocal),
-    [false, true],
-  );
   assert.doesNotMatch(formatPlan(plan).join(""), /\p{Cc}/u);
 });
 

@@ -65,7 +65,9 @@ export async function copyImages(
     for (const { node, name, digest, isSourceOnly, isRequired } of images) {
       onProgress(name);
       const copy: ImageCopy = { name, digest, isSourceOnly, isRequired };
-      await attempt(copy, onProgress, async () => {
+      const fetch = ctrCommand(migration, "content", "fetch", name).join(" ");
+      const remedy = `If containerd has discarded its layers, import it again on node ${node}, or run "${fetch}" there`;
+      await attempt(copy, remedy, onProgress, async () => {
         const file = join(
           migrationPaths(dataDir).images,
           `${createHash("sha256").update(name).digest("hex")}.tar`,
@@ -96,7 +98,7 @@ export async function importImages(migration: Migration): Promise<void> {
 async function importImage(migration: Migration, copy: ImageCopy, report: Report): Promise<void> {
   const { file } = copy;
   if (file === undefined) return;
-  await attempt(copy, report, async () => {
+  await attempt(copy, "Check the free space, and run the same command again", report, async () => {
     const names = await importArchive(migration.dataDir, file, { name: undefined, warn: report });
     for (const outcome of copy.isSourceOnly ? await shareLocalImages(migration.dataDir, names, file) : [])
       if (outcome.kind === "refused") report(`${outcome.name} is only on this node: ${outcome.reason}`);
@@ -109,6 +111,7 @@ async function importImage(migration: Migration, copy: ImageCopy, report: Report
 /** containerd cannot export a pulled image whose layers it has discarded. Only a required image fails the migration. */
 async function attempt(
   { name, isRequired }: ImageCopy,
+  remedy: string,
   report: Report,
   work: () => Promise<void>,
 ): Promise<void> {
@@ -117,7 +120,7 @@ async function attempt(
   } catch (cause) {
     if (hasCode(cause, "ENOSPC")) throw cause;
     if (isRequired)
-      throw new MigrationError(`failed to copy image ${name}: ${errorMessage(cause)}`, { cause });
+      throw new MigrationError(`failed to copy image ${name}: ${errorMessage(cause)}. ${remedy}`, { cause });
     report(`skipped ${name}: ${errorMessage(cause)}`);
   }
 }
