@@ -16,6 +16,10 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
     .option("--context <name>", "context in that kubeconfig (default: its current context)")
     .option("--dry-run", "only read the source, and print the plan")
     .addOption(new Option("--abort", "put the source back into service").conflicts("dryRun"))
+    .option(
+      "--force",
+      "with --abort: proceed although Trivet does not respond, because its nodes are shut down",
+    )
     .option("-y, --yes", "do not ask for confirmation before applications are stopped")
     .option("--ssh-user <name>", "user on the other nodes: root, or a user with passwordless sudo")
     .option("--ssh-key <file>", "private key for ssh", absolute)

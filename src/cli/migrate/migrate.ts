@@ -16,18 +16,20 @@ interface MigrateFlags extends MigrationOptions {
   from?: string;
   dryRun?: boolean;
   abort?: boolean;
+  force?: boolean;
   yes?: boolean;
 }
 
 export async function migrateCommand(context: CommandContext, flags: MigrateFlags): Promise<void> {
   requireLinux();
   requireRoot("migrate");
-  const { dataDir, timeout, from, dryRun, abort, yes, ...options } = flags;
+  const { dataDir, timeout, from, dryRun, abort, force = false, yes, ...options } = flags;
   const request: MigrationRequest = {
     context,
     dataDir,
     from,
     options,
+    isForced: force,
     timeoutMs: timeout * 1000,
     show: (lines) => context.print(printable(lines)),
     async confirm(question, refusal) {

@@ -8,8 +8,10 @@ import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
 import { retry } from "#lib/async/wait.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 import { installationOf } from "#migration/hosts/distributions.ts";
 import { returnMachine, thisMachine } from "#migration/hosts/handover.ts";
 import { hostOf } from "#migration/hosts/host.ts";
@@ -38,7 +40,8 @@ import {
 } from "./migration.ts";
 import type { Migration, MigrationRequest } from "./migration.ts";
 import { awaitServing } from "./serving.ts";
-import { hasReached, migrationPaths, readState, removeWorkFiles, saveState } from "./state.ts";
+import { runAbort } from "./state-machine.ts";
+import { hasReached, migrationPaths, readState } from "./state.ts";
 import { discardVolume } from "./volumes.ts";
 
 const refusal = "nothing was changed";
@@ -49,16 +52,26 @@ export function abortMigration(request: MigrationRequest, addons: AddonTeardown)
     const saved = readState(request.dataDir);
     if (saved === undefined) return abortWithoutState(request).then(() => []);
     const migration = createMigration(request, saved);
-    const { state } = migration;
-    if (state.aborting === undefined && hasReached(state, "write")) await confirmLoss(migration);
-    if (state.aborting !== "source") {
-      recordAbort(migration, "target");
-      await (state.isSameMachine ? stopNode(migration, addons) : removeObjects(migration));
-      recordAbort(migration, "source");
-    }
-    if (hasReached(state, "stop")) await resumeSource(migration);
-    await cleanUp(migration);
-    request.show(["The migration is aborted, and the source is in service.", ...describeKeptData(migration)]);
+    const isFinished = await runAbort(migration, {
+      confirm: confirmLoss,
+      stopTarget: () =>
+        saved.isSameMachine ? stopNode(migration, addons).then(() => true) : removeObjects(migration),
+      resumeSource,
+      cleanUp,
+    });
+    if (isFinished)
+      request.show([
+        "The migration is aborted, and the source is in service.",
+        ...describeKeptData(migration),
+      ]);
+    else
+      migration.problems.push({
+        objects: [],
+        cause:
+          "The source is in service, but Trivet still has the objects. IF TRIVET STARTS, THE APPLICATIONS RUN TWICE.",
+        remedy:
+          'Run "trivet reset --keep-volumes" on each node. To keep the cluster instead, run "trivet migrate --abort" as soon as it responds.',
+      });
     return migration.problems;
   });
 }
@@ -71,23 +84,30 @@ async function confirmLoss(migration: Migration): Promise<void> {
     if (!existsSync(kubeconfig))
       throw new MigrationError(`${title} has been removed, so the migration cannot be aborted`);
     // Nodes may have joined since the migration, and they would keep running the applications.
-    const canAsk = state.phase === "done" || findNode(dataDir) !== undefined;
-    if (canAsk && (await withTarget(migration, (client) => client.list(nodes))).items.length > 1)
+    const mayHaveOthers = state.phase !== "write" || findNode(dataDir) !== undefined;
+    if (mayHaveOthers && ((await listNodes(migration))?.length ?? 1) > 1)
       throw new MigrationError(
         'other nodes have joined this cluster: remove them with "trivet remove-node" first',
       );
-  } else await withSource(migration, barrierOwner);
+  } else await Promise.all([withSource(migration, barrierOwner), listNodes(migration)]);
   await migration.confirm(
     `${state.isSameMachine ? "Stop Trivet" : "Delete the migrated objects and namespaces from Trivet"}, and go back to the source? It lacks the data that was written since the migration.`,
     `${refusal}: aborting stops the applications in Trivet`,
   );
 }
 
-/** A full disk is a common reason to abort, so the work files go first. Without them, the migration cannot continue. */
-function recordAbort(migration: Migration, aborting: "target" | "source"): void {
-  migration.state.aborting = aborting;
-  removeWorkFiles(migration.dataDir);
-  saveState(migration);
+/** Rejects if Trivet does not respond, unless the user has vouched for its nodes. Then it returns undefined. */
+function listNodes(migration: Migration): Promise<KubeObject[] | undefined> {
+  const precondition = migration.state.isSameMachine
+    ? "If no other node has joined, or all others are shut down"
+    : 'Once all of its nodes are powered off or have run "trivet shutdown"';
+  return withTarget(migration, async (client) => (await client.list(nodes)).items).catch((cause: unknown) => {
+    if (migration.isForced) return undefined;
+    throw new MigrationError(
+      `failed to ask Trivet where the applications run: ${errorMessage(cause)}. ${precondition}, add --force`,
+      { cause },
+    );
+  });
 }
 
 async function stopNode(migration: Migration, addons: AddonTeardown): Promise<void> {
@@ -102,9 +122,10 @@ async function stopNode(migration: Migration, addons: AddonTeardown): Promise<vo
   if (hasReached(state, "write")) markSuperseded(dataDir);
 }
 
-async function removeObjects(migration: Migration): Promise<void> {
+async function removeObjects(migration: Migration): Promise<boolean> {
   const { state } = migration;
-  if (!hasReached(state, "write")) return;
+  if (!hasReached(state, "write")) return true;
+  if ((await listNodes(migration)) === undefined) return false;
   await withTarget(migration, async (client) => {
     await step(migration, "removing the objects from Trivet", (options) =>
       revertMigration(client, state.sourceId, options),
@@ -112,6 +133,7 @@ async function removeObjects(migration: Migration): Promise<void> {
     if (state.previousPool !== undefined)
       await writeSetting(client, clusterSettings.loadBalancerPool, state.previousPool || undefined);
   });
+  return true;
 }
 
 async function resumeSource(migration: Migration): Promise<void> {

@@ -20,7 +20,8 @@ import {
 import type { Migration, MigrationRequest } from "./migration.ts";
 import { copyPhase, reviewPlan, stopPhase, syncPhase, writePhase } from "./phases.ts";
 import { planReplacement, releasePhase, startPhase } from "./same-machine.ts";
-import { hasReached, phases, readState, removeWorkFiles, saveState } from "./state.ts";
+import { runPhases } from "./state-machine.ts";
+import { hasReached, readState, removeWorkFiles } from "./state.ts";
 import type { MigrationState } from "./state.ts";
 import { nodesOf } from "./survey.ts";
 
@@ -51,11 +52,7 @@ export function migrate(request: MigrationRequest): Promise<Problem[]> {
     try {
       // Without systemd, the new node does not start automatically after a reboot.
       if (state.phase === "write") await startPhase(migration);
-      while (state.phase !== "done") {
-        await phaseFunctions[state.phase](migration);
-        state.phase = phases[phases.indexOf(state.phase) + 1]!;
-        saveState(migration);
-      }
+      await runPhases(migration, phaseFunctions);
     } catch (error) {
       if (readState(dataDir)?.id === state.id)
         for (const line of describeState(state)) context.progress.line(line);

@@ -25,6 +25,8 @@ export interface MigrationRequest {
   /** "microk8s", "k3s", or the path of a kubeconfig. */
   from: string | undefined;
   options: MigrationOptions;
+  /** Lets an abort proceed while Trivet does not respond. */
+  isForced: boolean;
   /** Applies to each wait separately, but not to copying. */
   timeoutMs: number;
   /** Receives reports for the user. */
