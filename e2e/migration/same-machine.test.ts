@@ -47,11 +47,10 @@ for (const distribution of ["microk8s", "k3s"] as const)
       });
 
       it("does not store the copies among the source's data", async () => {
-        for (const path of [staticPath, source.distribution.storage.directory])
-          await target.assertRefuses(
-            ["--dry-run", "--volume-parameter", `directory=${path}`],
-            /belongs to the source/,
-          );
+        await target.assertRefuses(
+          ["--dry-run", "--volume-parameter", `directory=${source.distribution.storage.directory}`],
+          /belongs to the source/,
+        );
       });
 
       for (const phase of phases)
@@ -95,6 +94,8 @@ for (const distribution of ["microk8s", "k3s"] as const)
         await assertMigrated(shop, target);
         await assertExtrasRun(target.kubectl);
         await assertSourceDataUnchanged(shop);
+        await source.mustRun("n1", ["touch", `${staticPath}/from-the-host`]);
+        await target.kubectl.ok(["exec", "bare", "--", "cat", "/notes/from-the-host"]);
 
         const advice = /^ {2}(sudo trivet .*)$/m.exec(output)![1]!;
         await source.mustRun("n1", [

@@ -23,9 +23,11 @@ export class Draft {
   readonly source: Inventory;
   /** Empty if Trivet does not run yet. */
   readonly target: Inventory;
+  readonly isSameMachine: boolean;
   readonly #copies = new Map<string, Copy>();
 
-  constructor(origin: MigrationPlan["source"], source: Inventory, target: Inventory) {
+  constructor(origin: MigrationPlan["source"], source: Inventory, target: Inventory, isSameMachine: boolean) {
+    this.isSameMachine = isSameMachine;
     this.source = source;
     this.target = target;
     this.plan = {

@@ -419,14 +419,18 @@ test("a removal stops operators before it deletes their resources, and retains t
   }
 });
 
-test("static volumes keep and share their directory on another machine, but are copied on the same one", () => {
+test("static volumes keep and share their directory on another machine, and stay on the same one", () => {
   const paths = { inner: "/srv/media/films", outer: "/srv/media/", twin: "/srv/media", other: "/srv/media2" };
   const objects = Object.entries(paths).flatMap(([name, path]) => boundVolume(name, { hostPath: { path } }));
   for (const { metadata } of objects) delete metadata.annotations;
   const transfers = (inputs: Partial<PlanInputs>) =>
     planFor([k3s, ...objects], inputs).volumes.map(({ claim, keepsPath }) => `${claim} ${keepsPath}`);
   assert.deepEqual(transfers({ target: snapshot(node("new")) }), ["outer true", "other true"]);
-  assert.deepEqual(transfers({}), ["inner false", "outer false", "twin false", "other false"]);
+  assert.deepEqual(transfers({}), []);
+  assert.deepEqual(transfers({ target: snapshot(node("old")), isSameMachine: true }), []);
+  assert.equal(fieldOf(planFor(objects), "pv-inner", "spec", "persistentVolumeReclaimPolicy"), "Retain");
+  objects.at(-1)!.metadata.annotations = { "trivet.dev/migrate-data": "true" };
+  assert.deepEqual(transfers({}), ["other false"]);
 });
 
 test("protections that Trivet would not enforce are singled out", () => {

@@ -26,6 +26,8 @@ export interface PlanInputs extends VolumeFacts {
   source: ClusterSnapshot;
   /** Absent if Trivet does not run yet. It is then assumed to have default settings and the source's nodes. */
   target?: ClusterSnapshot | undefined;
+  /** Defaults to true without a `target`. */
+  isSameMachine?: boolean | undefined;
   /** The Trivet node for a source node. By default that is the node with the same name, or else the least used one. */
   nodeNames?: Readonly<Record<string, string>> | undefined;
   /** Leaves an object behind if Trivet has another one with its name. */
@@ -47,7 +49,13 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   const { id, version, objects, enforcesRbac } = inputs.source;
   const distribution = detectDistribution(inputs.source);
   const source = new Inventory(objects);
-  const draft = new Draft({ id, distribution, version }, source, new Inventory(inputs.target?.objects ?? []));
+  const { target, isSameMachine = target === undefined } = inputs;
+  const draft = new Draft(
+    { id, distribution, version },
+    source,
+    new Inventory(target?.objects ?? []),
+    isSameMachine,
+  );
   const ofUser = new Selection(source, distribution);
   const candidates = objects.filter((object) => ofUser.reasonToLeave(object) === undefined);
   const excluded = new Map<KubeObject, string>();

@@ -30,7 +30,7 @@ export interface VolumeFacts {
   volumeNodes?: Readonly<Record<string, string>> | undefined;
 }
 
-/** "false" on a source's PersistentVolume keeps its path instead of copying its data. */
+/** On a source's PersistentVolume, "false" keeps its path instead of copying its data, and "true" always copies it. */
 export const copyDataAnnotation = "trivet.dev/migrate-data";
 const localProvisioners =
   /^(microk8s\.io\/hostpath|rancher\.io\/local-path|cluster\.local\/local-path-provisioner)$/;
@@ -81,9 +81,25 @@ export function translateVolumes(draft: Draft, facts: VolumeFacts): void {
         name: nameOf(claim),
       };
     if (spec.csi?.driver === driverName) continue;
-    if (claim !== undefined && path !== undefined) planTransfer(draft, copy, claim, path, facts);
+    if (path !== undefined && staysInPlace(draft, copy.past, path)) keepInPlace(copy);
+    else if (claim !== undefined && path !== undefined) planTransfer(draft, copy, claim, path, facts);
     else shareStorage(draft, copy);
   }
+}
+
+/** Other programs may use a hand-written volume's directory. But an uninstaller would delete one of the distribution's. */
+function staysInPlace({ isSameMachine }: Draft, volume: KubeObject, path: string): boolean {
+  return (
+    isSameMachine &&
+    isStatic(volume) &&
+    !distributionPaths.test(path) &&
+    volume.metadata.annotations?.[copyDataAnnotation] !== "true"
+  );
+}
+
+function keepInPlace({ object, notes }: Copy): void {
+  specOf<PersistentVolumeSpec>(object).persistentVolumeReclaimPolicy = "Retain";
+  notes.push("keeps using its directory, with the reclaim policy Retain");
 }
 
 /** Returns the path of a PersistentVolume whose data can be copied as files. */
@@ -127,8 +143,6 @@ function planTransfer(draft: Draft, copy: Copy, claim: KubeObject, path: string,
   const { nodeNames } = draft.plan;
   const sourceNode = nodeWithData(past, claim, draft.source, getOwn(facts.volumeNodes ?? {}, volume));
   const usedBytes = getOwn(facts.usedBytes ?? {}, volume);
-  // On the same machine, the path holds the source's data, which must not change.
-  const isOtherMachine = draft.target.objects.length > 0;
   const transfer: VolumeTransfer = {
     namespace: claim.metadata.namespace ?? "",
     claim: nameOf(claim),
@@ -136,7 +150,7 @@ function planTransfer(draft: Draft, copy: Copy, claim: KubeObject, path: string,
     sourceNode,
     path,
     targetNode: getOwn(nodeNames, sourceNode ?? "") ?? Object.values(nodeNames)[0] ?? "",
-    keepsPath: isOtherMachine && isStatic(past) && !distributionPaths.test(path),
+    keepsPath: !draft.isSameMachine && isStatic(past) && !distributionPaths.test(path),
     capacityBytes: usedBytes ?? 0,
     usedBytes,
   };

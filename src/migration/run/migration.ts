@@ -114,8 +114,10 @@ export function withMigrationLock<T>(dataDir: string, work: () => Promise<T>): P
   return withPidLock(lock, () => withDataDirectory(dataDir, work));
 }
 
-export function planInputsOf({ state: { options, volumes } }: Migration): Omit<PlanInputs, "source"> {
+export function planInputsOf({ state }: Migration): Omit<PlanInputs, "source"> {
+  const { options, volumes, isSameMachine } = state;
   return {
+    isSameMachine,
     nodeNames: options.node,
     keepExisting: options.keepExisting,
     volumeNodes: Object.fromEntries(volumes.map(({ volume, sourceNode }) => [volume, sourceNode])),
