@@ -48,6 +48,8 @@ async function deploy(source: SourceCluster, databaseMiB: number): Promise<Shop>
     password,
     storageClass: distribution.storage.className,
     ingressClass: distribution.ingressClass,
+    // The kubelet ignores fsGroup on MicroK8s' hostPath volumes, so their files must keep their modes.
+    securityContext: distribution.name === "microk8s" ? { fsGroup: 1234 } : { runAsNonRoot: false },
   });
   const uploads = await provision(source, "shop", "uploads", nodes.at(-1)!.name);
   await writeAwkwardFiles(source.pathOf(uploads.node, uploads.path));

@@ -1,6 +1,6 @@
 /** Creates, fills and discards the copies of the source's volumes, and records them in the migration's state. */
 import { randomUUID } from "node:crypto";
-import { driverName } from "#storage/local/plan/calls.ts";
+import { driverName, skipFsGroupAnnotation } from "#storage/local/plan/calls.ts";
 import { volumeSourceOf } from "#storage/local/plan/new-volume.ts";
 import { nodeUidAnnotation, provisionedByAnnotation, reclaimFinalizer } from "#storage/local/plan/objects.ts";
 import { formatVolumeSize } from "#storage/local/plan/placement.ts";
@@ -165,16 +165,12 @@ export async function substituteVolumes(
       );
     const node = await target.get<Node>(nodes, undefined, targetNode);
     const old = inventory.get("PersistentVolume", undefined, volume)!;
-    const {
-      hostPath: _hostPath,
-      local: _local,
-      mountOptions: _options,
-      ...spec
-    } = specOf<PersistentVolumeSpec>(old);
+    const { hostPath, local: _local, mountOptions: _options, ...spec } = specOf<PersistentVolumeSpec>(old);
     const annotations = {
       ...old.metadata.annotations,
       [provisionedByAnnotation]: driverName,
       [nodeUidAnnotation]: node.metadata.uid ?? "",
+      ...(hostPath && { [skipFsGroupAnnotation]: "true" }),
     };
     substitutes.set(old, {
       ...old,

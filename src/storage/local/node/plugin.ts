@@ -7,7 +7,7 @@ import type { VolumeContext } from "#node/volumes/context.ts";
 import { bindToPod, linkToPod, measurePodMount, unpublishFromPod } from "#node/volumes/in-tree/pod-mounts.ts";
 import type { MountRequest, VolumePlugin } from "#node/volumes/plugin.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
-import { driverName, localPluginName, parseHandle } from "../plan/calls.ts";
+import { driverName, localPluginName, parseHandle, skipFsGroupAnnotation } from "../plan/calls.ts";
 import type { VolumeStore } from "./store.ts";
 import type { NodeHooks } from "../replication-hooks.ts";
 
@@ -46,7 +46,8 @@ export function localPlugin(
     async publish(request) {
       const source = await open(request);
       await (request.isBlock ? linkToPod(request, source) : bindToPod(request, source, []));
-      return { needsFsGroup: !request.isBlock };
+      const annotations = request.spec.persistent?.volume.metadata.annotations;
+      return { needsFsGroup: !request.isBlock && annotations?.[skipFsGroupAnnotation] !== "true" };
     },
 
     unpublish: (podVolume) => unpublishFromPod(layout, podVolume),

@@ -11,6 +11,8 @@ import { localProvisioner } from "#kube/kinds/storage/provisioning.ts";
 export const driverName = localProvisioner;
 /** The name of the kubelet's volume plugin. */
 export const localPluginName = "trivet.dev/local";
+/** If "true" on a PersistentVolume, a pod's fsGroup does not change its files, as with a hostPath volume. */
+export const skipFsGroupAnnotation = `${driverName}/skip-fs-group`;
 /** The kubelet serves the calls at POST /storage/CALL. */
 export const callsPath = "storage";
 

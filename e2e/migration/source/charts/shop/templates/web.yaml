@@ -21,6 +21,7 @@ spec:
   template:
     metadata: { labels: { app: web } }
     spec:
+      securityContext: {{ toJson .Values.securityContext }}
       containers:
         - name: web
           image: registry.invalid/shop/web:1
