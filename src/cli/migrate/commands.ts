@@ -15,6 +15,7 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
     .option("--from <source>", '"microk8s" or "k3s" on this machine, or the kubeconfig of another cluster')
     .option("--context <name>", "context in that kubeconfig (default: its current context)")
     .option("--dry-run", "only read the source, and print the plan")
+    .option("--verbose", "in the plan, list each object that is left behind")
     .addOption(new Option("--abort", "put the source back into service").conflicts("dryRun"))
     .option(
       "--force",

@@ -17,19 +17,21 @@ interface MigrateFlags extends MigrationOptions {
   dryRun?: boolean;
   abort?: boolean;
   force?: boolean;
+  verbose?: boolean;
   yes?: boolean;
 }
 
 export async function migrateCommand(context: CommandContext, flags: MigrateFlags): Promise<void> {
   requireLinux();
   requireRoot("migrate");
-  const { dataDir, timeout, from, dryRun, abort, force = false, yes, ...options } = flags;
+  const { dataDir, timeout, from, dryRun, abort, force = false, verbose = false, yes, ...options } = flags;
   const request: MigrationRequest = {
     context,
     dataDir,
     from,
     options,
     isForced: force,
+    isVerbose: verbose,
     timeoutMs: timeout * 1000,
     show: (lines) => context.print(printable(lines)),
     async confirm(question, refusal) {

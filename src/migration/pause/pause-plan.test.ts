@@ -15,7 +15,7 @@ import {
 const pod = (path: string, metadata: ObjectMeta = {}, spec = {}) =>
   make(`Pod ${path}`, { spec: { containers: [], ...spec } }, metadata);
 const withOwner = (title: string, spec = {}) => [
-  make(title),
+  make(title, { spec: { template: { spec: { containers: [{ image: title }] } } } }),
   pod(`${title.split(" ")[1]}-1`, ownedBy(title), spec),
 ];
 const mounting = (claimName: string) => ({

@@ -14,7 +14,7 @@ import type {
   PersistentVolumeSpec,
   ServiceSpec,
 } from "#kube/kinds/types/core-v1.d.ts";
-import { componentOf } from "#migration/plan/components.ts";
+import { findComponents } from "#migration/plan/components.ts";
 import { dataOf, Inventory, nameOf } from "#migration/plan/inventory.ts";
 import { webhooksOf } from "#migration/plan/order.ts";
 import { migratedPods } from "#migration/plan/selection.ts";
@@ -47,11 +47,12 @@ export interface PausePlan {
 export function planPause(snapshot: ClusterSnapshot): PausePlan {
   const source = new Inventory(snapshot.objects);
   const migrated = new Set(migratedPods(snapshot));
+  const components = findComponents(source, "kubernetes");
   // MetalLB would keep announcing the addresses that move to Trivet.
   const mustStop = (pod: KubeObject): boolean =>
     migrated.has(pod) ||
     hasClaim(pod) ||
-    source.lineageOf(pod).some((each) => componentOf(each, "kubernetes") === "MetalLB");
+    source.lineageOf(pod).some((each) => components.get(each) === "MetalLB");
   const stopping = source.list("Pod").filter((pod) => mustStop(pod) && mayBeRunning(pod));
   const jobs = stopping.flatMap((pod) => source.ownersOf(pod)).filter((each) => typeOf(each) === "Job.batch");
   const services = source.objects.flatMap((object) => calledServices(object, source));

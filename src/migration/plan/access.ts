@@ -8,9 +8,9 @@ import { typeOf } from "#ops/undo/plan/identity.ts";
 import { accountOfToken, prepareSecret } from "#ops/undo/plan/special-kinds.ts";
 import type { Draft } from "./draft.ts";
 import { dataOf } from "./inventory.ts";
+import { defaultRoleNames } from "./selection.ts";
 
 const rbacGroup = "rbac.authorization.k8s.io";
-const defaultRoles = /^(system:.*|cluster-admin|admin|edit|view|extension-apiserver-authentication-reader)$/;
 
 export function checkAccess(draft: Draft, enforcesRbac: boolean): void {
   checkNetworkPolicies(draft);
@@ -90,7 +90,7 @@ function checkRbac(draft: Draft): void {
         kind === "Role" ? metadata.namespace : undefined,
         name,
       );
-      return defaultRoles.test(name) || draft.copyOf(role) ? "effective" : "dangling";
+      return defaultRoleNames.test(name) || draft.copyOf(role) ? "effective" : "dangling";
     },
   );
   draft.report(dangling, "These bindings refer to a role that Trivet will not have.", "Create the role.");

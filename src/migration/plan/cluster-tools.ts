@@ -1,9 +1,9 @@
 /** Reports copied tools that manage the source cluster itself, and that would go on to manage Trivet. */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isControlled } from "#ops/undo/plan/identity.ts";
-import { componentOf } from "./components.ts";
 import type { Draft } from "./draft.ts";
 import { containersOf, templateOf } from "./inventory.ts";
+import type { Selection } from "./selection.ts";
 
 const tools = [
   {
@@ -23,7 +23,7 @@ const tools = [
 const gitOpsMarks =
   /^((helm|kustomize)\.toolkit\.fluxcd\.io\/name|argocd\.argoproj\.io\/(instance|tracking-id))$/;
 
-export function checkClusterTools(draft: Draft): void {
+export function checkClusterTools(draft: Draft, selection: Selection): void {
   for (const { images, cause, remedy } of tools)
     draft.report(
       draft.workloadsWhere(({ spec }) => containersOf(spec).some(({ image = "" }) => images.test(image))),
@@ -34,7 +34,7 @@ export function checkClusterTools(draft: Draft): void {
     templateOf(object) !== undefined &&
     !isControlled(object) &&
     !draft.copyOf(object) &&
-    componentOf(object, draft.plan.source.distribution) !== undefined;
+    selection.componentOf(object) !== undefined;
   draft.report(
     draft.source.objects
       .filter(isReplacedWorkload)

@@ -1,87 +1,39 @@
 /**
- * Recognizes the objects of the source's own components, which Trivet replaces. The names are those in k3s' `manifests`
- * and in MicroK8s' core add-ons. An object that matches no rule is the user's.
+ * Finds the objects of the source's own components, which Trivet replaces. A name only makes an object a candidate. The
+ * proof is a workload's image, a reference to or from a proven object, a record of the installer, an API group, or an
+ * exact identity in the distribution's manifests. Any other object is the user's.
  */
+import { podReferences } from "#kube/kinds/core/pod-references.ts";
+import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import type { RoleBinding } from "#kube/kinds/types/rbac-v1.d.ts";
 import { isBuiltIn } from "#ops/undo/plan/catalog.ts";
+import { valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
-import { definedType, typeOf } from "#ops/undo/plan/identity.ts";
+import { definedType, isControlled, typeOf } from "#ops/undo/plan/identity.ts";
 import { helmStatusOf } from "#ops/undo/plan/special-kinds.ts";
-import { nameOf } from "./inventory.ts";
+import { components, localProvisioners } from "./component-rules.ts";
+import type { Component } from "./component-rules.ts";
+import { containersOf, nameOf, templateOf } from "./inventory.ts";
+import type { Inventory } from "./inventory.ts";
+import { webhooksOf } from "./order.ts";
 import type { Distribution } from "./plan.ts";
 
-interface Component {
-  title: string;
-  /** Without it, the component is recognized in every distribution. */
-  distribution?: Distribution;
-  /** Matches built-in objects that are cluster-scoped or in `home`, and the Helm releases there. */
-  names?: RegExp;
-  /** Defaults to kube-system. */
-  home?: string;
-  /** Namespaces that contain nothing else. */
-  namespaces?: string[];
-  /** Matches the types of its custom resources, which also selects their CRDs. */
-  types?: RegExp;
-  /** Matches the names of the files from which k3s installs it. */
-  manifests?: RegExp;
-}
+const referencedKinds: Record<string, string> = {
+  serviceaccounts: "ServiceAccount",
+  secrets: "Secret",
+  configmaps: "ConfigMap",
+};
 
-const components: Component[] = [
-  {
-    title: "CoreDNS",
-    names: /^((system:)?coredns|coredns-custom|kube-dns|cluster-dns|node-local-dns)$/,
-    manifests: /^coredns$/,
-  },
-  {
-    title: "the pod network",
-    names:
-      /^(calico|cilium|hubble|tigera|(kube-)?flannel|kube-(proxy|router)|kindnet|canal|weave-net|(system:)?(kube-|ovs-)?ovn)($|-)/,
-    namespaces: ["calico-system", "calico-apiserver", "tigera-operator", "kube-flannel"],
-    types: /\.(projectcalico\.org|tigera\.io|cilium\.io|kubeovn\.io)$/,
-  },
-  {
-    title: "the volume provisioner",
-    names: /^(hostpath-provisioner|microk8s-hostpath|local-path(-config|-provisioner.*)?)$/,
-    namespaces: ["local-path-storage"],
-    manifests: /^local-storage$/,
-  },
-  {
-    title: "metrics-server",
-    names: /^((system:)?metrics-server($|[-:])|system:aggregated-metrics-reader$|v1beta1\.metrics\.k8s\.io$)/,
-    namespaces: ["metrics-server"],
-  },
-  {
-    title: "MetalLB",
-    names: /^metallb($|[-:])/,
-    namespaces: ["metallb-system", "metallb"],
-    types: /\.metallb\.io$/,
-  },
-  { title: "ServiceLB", distribution: "k3s", names: /^svclb($|-)/ },
-  { title: "Traefik", distribution: "k3s", names: /^traefik(-crd|-kube-system)?$/ },
-  {
-    title: "the ingress add-on",
-    distribution: "microk8s",
-    home: "ingress",
-    names: /^(traefik|nginx-.*microk8s.*|ingress-controller-leader.*)$/,
-  },
-  {
-    title: "k3s",
-    distribution: "k3s",
-    names:
-      /^(k3s-(serving|etcd-.*|cloud-controller-manager.*)|system:k3s-controller|gateway-api-crd)$|\.node-password\.k3s$/,
-    types: /\.(k3s|helm)\.cattle\.io$/,
-    manifests: /^(ccm|rolebindings|runtimes)$/,
-  },
-  { title: "MicroK8s", distribution: "microk8s", names: /^microk8s-admin$/ },
-  { title: "kubeadm", names: /^(kubeadm[-:]|kubelet-config)/ },
-];
-
-/** Returns the title of the component that the object belongs to. */
-export function componentOf(object: KubeObject, distribution: Distribution): string | undefined {
-  if (k3sOwnerOf(object, "HelmChart") !== undefined) return "k3s";
-  return components.find(
-    (each) => (each.distribution ?? distribution) === distribution && belongsTo(object, each),
-  )?.title;
+/** Maps each object of a component to the component's title. Objects that these own are not included. */
+export function findComponents(source: Inventory, distribution: Distribution): Map<KubeObject, string> {
+  const titles = new Map<KubeObject, string>();
+  for (const object of source.objects)
+    if (k3sOwnerOf(object, "HelmChart") !== undefined) titles.set(object, "k3s");
+  for (const component of components)
+    if ((component.distribution ?? distribution) === distribution && hasChart(component, source))
+      for (const object of membersOf(component, source)) titles.getOrInsert(object, component.title);
+  return titles;
 }
 
 /** k3s serves its bundled charts itself. */
@@ -99,24 +51,109 @@ export function k3sOwnerOf(
   return isOwned ? annotations["objectset.rio.cattle.io/owner-name"] : undefined;
 }
 
-function belongsTo(object: KubeObject, component: Component): boolean {
-  const { names, home = "kube-system", namespaces = [], types, manifests } = component;
-  const type = typeOf(object);
-  if (type === "Namespace") return namespaces.includes(nameOf(object));
-  // These components keep no data, so a volume with a similar name is the user's.
-  if (type.startsWith("PersistentVolume")) return false;
-  if (types?.test(definedType(object) ?? type) || manifests?.test(k3sOwnerOf(object, "Addon") ?? ""))
-    return true;
-  const release = releaseOf(object);
-  const { namespace = home, name = "" } = release ?? object.metadata;
-  if (namespaces.includes(namespace)) return true;
-  return namespace === home && (release !== undefined || isBuiltIn(type)) && names?.test(name) === true;
+/** After "--disable traefik", users may install their own release with the same name. */
+function hasChart({ chart: name }: Component, source: Inventory): boolean {
+  const chart = source.get("HelmChart.helm.cattle.io", "kube-system", name);
+  return name === undefined || (chart !== undefined && isBundledChart(chart));
 }
 
-/** Returns the Helm release that installed the object, or that the object records. */
-function releaseOf(object: KubeObject): Record<"namespace" | "name", string | undefined> | undefined {
+function membersOf(component: Component, source: Inventory): Set<KubeObject> {
+  const candidates = source.objects.filter((object) => isCandidate(object, component));
+  const workloads = candidates.filter((object) =>
+    containersOf(templateOf(object)?.spec).some(({ image = "" }) => component.images?.test(image)),
+  );
+  const releases = new Set([
+    ...workloads.flatMap((each) => releaseOf(each) ?? []),
+    ...(component.releases ?? []),
+  ]);
+  const members = new Set([
+    ...workloads,
+    ...source.objects.filter((each) => isDeclared(each, component) || releases.has(releaseOf(each) ?? "")),
+  ]);
+  for (let size = 0; size < members.size;) {
+    size = members.size;
+    const used = new Set([...members].flatMap((each) => objectsUsedBy(each, source)));
+    for (const object of candidates) {
+      const served = objectsServedBy(object, source);
+      if (used.has(object) || (served.length > 0 && served.every((each) => each && members.has(each))))
+        members.add(object);
+    }
+  }
+  // These components keep no data, and the user may have added objects to their namespaces.
+  return new Set(
+    members.values().filter((each) => !/^(PersistentVolume(Claim)?|Namespace)$/.test(typeOf(each))),
+  );
+}
+
+function isCandidate(
+  object: KubeObject,
+  { names, home = "kube-system", namespaces = [] }: Component,
+): boolean {
+  const [namespace = home, name = ""] = releaseOf(object)?.split("/") ?? [
+    object.metadata.namespace,
+    nameOf(object),
+  ];
+  return (
+    isBuiltIn(typeOf(object)) &&
+    (namespaces.includes(namespace) || (namespace === home && names?.test(name) === true))
+  );
+}
+
+function isDeclared(object: KubeObject, { types, manifests, identities }: Component): boolean {
+  const { kind, provisioner } = object;
+  if (kind === "StorageClass" && !localProvisioners.test(String(provisioner))) return false;
+  const path = [object.metadata.namespace ?? [], nameOf(object)].flat().join("/");
+  return [
+    types?.test(definedType(object) ?? typeOf(object)),
+    manifests?.test(k3sOwnerOf(object, "Addon") ?? ""),
+    identities?.test(`${kind} ${path}`),
+  ].includes(true);
+}
+
+/** Returns what a workload mounts or runs as, and the role of a binding. */
+function objectsUsedBy(object: KubeObject, source: Inventory): (KubeObject | undefined)[] {
+  const { namespace } = object.metadata;
+  const { roleRef } = object as Partial<RoleBinding>;
+  if (roleRef && isBuiltIn(typeOf(object)))
+    return [
+      source.get(
+        `${roleRef.kind}.rbac.authorization.k8s.io`,
+        roleRef.kind === "Role" ? namespace : undefined,
+        roleRef.name,
+      ),
+    ];
+  return podReferences({ metadata: {}, spec: templateOf(object)?.spec }).map(([resource, name]) =>
+    source.get(referencedKinds[resource] ?? "", namespace, name),
+  );
+}
+
+/** Returns the objects for which this one exists: a binding's subjects, a webhook's Services, or selected workloads. */
+function objectsServedBy(object: KubeObject, source: Inventory): (KubeObject | undefined)[] {
+  const { kind, metadata } = object;
+  if (kind === "Service" || kind === "PodDisruptionBudget") {
+    const path = kind === "Service" ? ["spec", "selector"] : ["spec", "selector", "matchLabels"];
+    const selector = valueAt(object, path) as Record<string, string> | undefined;
+    return source.objects.filter(
+      (each) =>
+        selector !== undefined &&
+        each.metadata.namespace === metadata.namespace &&
+        !isControlled(each) &&
+        matchesSelectorMap(selector, templateOf(each)?.metadata?.labels ?? {}),
+    );
+  }
+  const { subjects = [] } = object as Partial<RoleBinding>;
+  return [
+    ...subjects.map((each) => source.get(each.kind, each.namespace ?? metadata.namespace, each.name)),
+    ...webhooksOf(object).map(({ clientConfig: { service } }) =>
+      source.get("Service", service?.namespace, service?.name),
+    ),
+  ];
+}
+
+/** Returns NAMESPACE/NAME of the Helm release that installed the object, or that the object records. */
+function releaseOf(object: KubeObject): string | undefined {
   const { namespace, labels = {}, annotations = {} } = object.metadata;
-  if (helmStatusOf(object) !== undefined) return { namespace, name: labels["name"] };
+  if (helmStatusOf(object) !== undefined) return `${namespace}/${labels["name"]}`;
   const name = annotations["meta.helm.sh/release-name"];
-  return name === undefined ? undefined : { namespace: annotations["meta.helm.sh/release-namespace"], name };
+  return name && `${annotations["meta.helm.sh/release-namespace"]}/${name}`;
 }

@@ -8,6 +8,8 @@ import { definedType, typeOf } from "#ops/undo/plan/identity.ts";
 import { nameOf, templateOf } from "./inventory.ts";
 import { isMigratedFrom, migratedFromAnnotation } from "./marks.ts";
 
+/** The API server resets an object with the value "true", or deletes it. "false" keeps the administrator's changes. */
+export const autoUpdateAnnotation = "apf.kubernetes.io/autoupdate-spec";
 /** The custom resources that Trivet's add-ons define and act on. */
 export const providedTypes = /\.(gateway\.networking|snapshot\.storage)\.k8s\.io$/;
 
@@ -15,7 +17,7 @@ export const providedTypes = /\.(gateway\.networking|snapshot\.storage)\.k8s\.io
  * - `own`: an earlier run of this migration created the object.
  * - `merge`: every cluster has such an object. It gets the fields that it lacks.
  * - `keep`: the object serves the same purpose.
- * - `replace`: the object is a compatibility class, and the real controller is now being copied.
+ * - `replace`: the object is a compatibility class whose real controller is being copied, or a default that was customized.
  */
 export function resolveExisting(
   object: KubeObject,
@@ -33,7 +35,10 @@ export function resolveExisting(
   const isLocalClass = (each: KubeObject): boolean =>
     [driverName, "kubernetes.io/no-provisioner"].includes(String(each["provisioner"]));
   if (type === "StorageClass.storage.k8s.io" && isLocalClass(object) && isLocalClass(live)) return "keep";
-  return live.metadata.labels?.[compatibilityLabel] === undefined ? "conflict" : "replace";
+  const { labels = {}, annotations = {} } = live.metadata;
+  return compatibilityLabel in labels || annotations[autoUpdateAnnotation] === "true"
+    ? "replace"
+    : "conflict";
 }
 
 /** Returns the merge patch for the resolution `merge`. Trivet's values take precedence. */

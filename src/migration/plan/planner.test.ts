@@ -22,6 +22,10 @@ function workload(title: string, spec: object = {}, metadata: ObjectMeta = {}): 
   return make(title, { spec: { template } }, metadata);
 }
 
+function running(image: string, title: string, metadata: ObjectMeta = {}): KubeObject {
+  return workload(title, { containers: [{ image }] }, metadata);
+}
+
 function crd(kind: string, group: string, metadata: ObjectMeta = {}): KubeObject {
   const plural = `${kind.toLowerCase()}s`;
   return make(
@@ -68,6 +72,11 @@ const microk8s = node("old", { "microk8s.io/cluster": "true" });
 const traefikChart = make("HelmChart.helm.cattle.io kube-system/traefik", {
   spec: { chart: "https://%{KUBERNETES_API}%/static/charts/traefik.tgz" },
 });
+const bundledTraefik = running(
+  "traefik",
+  "Deployment kube-system/traefik",
+  ofRelease("kube-system", "traefik"),
+);
 const prefix = "nginx.ingress.kubernetes.io/";
 
 /** Routes the host NAME to port 443 of the Service NAME. */
@@ -92,11 +101,12 @@ const reported = ({ problems }: MigrationPlan, text: RegExp) =>
 test("k3s' components stay behind with their pods, but the user's objects next to them are copied", () => {
   const objects = [
     k3s,
-    workload("Deployment kube-system/coredns"),
+    running("rancher/mirrored-coredns-coredns", "Deployment kube-system/coredns"),
     workload("ReplicaSet kube-system/coredns-1", {}, ownedBy("Deployment kube-system/coredns")),
     make("Pod kube-system/coredns-1-a", {}, ownedBy("ReplicaSet kube-system/coredns-1")),
-    workload("DaemonSet kube-system/svclb-web-1234"),
+    running("rancher/klipper-lb", "DaemonSet kube-system/svclb-web-1234"),
     traefikChart,
+    bundledTraefik,
     release("kube-system", "traefik"),
     crd("TLSStore", "traefik.io", ofRelease("kube-system", "traefik-crd")),
     crd("Middleware", "traefik.io", ofRelease("kube-system", "traefik-crd")),
@@ -113,6 +123,46 @@ test("k3s' components stay behind with their pods, but the user's objects next t
   assert.deepEqual(migratedPods(snapshot(...objects)).map(nameOf), ["gpu-a"]);
   assert.deepEqual(reported(plan, /without Traefik/), ["auth"]);
   assert.deepEqual(reported(plan, /server\/manifests/), ["gpu"]);
+});
+
+test("a label, a likely name or a namespace is no proof that an object is the distribution's", () => {
+  const asDefault = { labels: { "kubernetes.io/bootstrapping": "rbac-defaults" } };
+  const binding = (name: string, ...accounts: string[]) =>
+    make(`ClusterRoleBinding ${name}`, {
+      roleRef: { kind: "ClusterRole", name },
+      subjects: accounts.map((each) => ({ kind: "ServiceAccount", namespace: "metallb-system", name: each })),
+    });
+  const ofUser = [
+    make("ClusterRole builder", {}, asDefault),
+    make("FlowSchema global-default", {}, { annotations: { "apf.kubernetes.io/autoupdate-spec": "false" } }),
+    workload("Deployment kube-system/calico-backup"),
+    make("Secret kube-system/cilium-notes"),
+    make("StorageClass local-path", { provisioner: "driver.longhorn.io" }),
+    make("Namespace metallb-system"),
+    workload("Deployment metallb-system/exporter", { serviceAccountName: "exporter" }),
+    make("ServiceAccount metallb-system/exporter"),
+    make("ClusterRole metallb-reader"),
+    binding("metallb-reader", "speaker", "exporter"),
+  ];
+  const proven = [
+    make("ClusterRole system:basic-user", {}, asDefault),
+    workload("DaemonSet metallb-system/speaker", {
+      containers: [{ image: "quay.io/metallb/speaker" }],
+      serviceAccountName: "speaker",
+      volumes: [{ secret: { secretName: "keys" } }],
+    }),
+    make("Secret metallb-system/keys"),
+    make("ServiceAccount metallb-system/speaker"),
+    make("ClusterRole metallb-system:speaker"),
+    binding("metallb-system:speaker", "speaker"),
+    make("Service metallb-system/webhook", { spec: { selector: { app: "speaker" } } }),
+    make("ValidatingWebhookConfiguration metallb-webhook", {
+      webhooks: [{ clientConfig: { service: { namespace: "metallb-system", name: "webhook" } } }],
+    }),
+  ];
+  const plan = planFor([...ofUser, ...proven]);
+  assert.deepEqual(copied(plan), ofUser.map(nameOf));
+  assert.match(formatPlan(plan, true).join("\n"), /^ {4}ClusterRole system:basic-user$/m);
 });
 
 test("a HelmChart becomes its release, with a command that is safe to paste", () => {
@@ -301,7 +351,7 @@ test("the report names what depended on MicroK8s, without terminal escapes", () 
       subjects: [{ kind: "ServiceAccount", name: "bot" }],
     }),
     make("GlobalNetworkPolicy.crd.projectcalico.org deny"),
-    workload("DaemonSet ingress/nginx-ingress-microk8s-controller"),
+    running("ingress-nginx/controller", "DaemonSet ingress/nginx-ingress-microk8s-controller"),
     make("NetworkPolicy a/from-all", { spec: { ingress: [{ from: [{ namespaceSelector: {} }] }] } }),
     make("Namespace ingress", {}, { labels: { role: "edge" } }),
     make("NetworkPolicy a/from-ingress", {
@@ -449,7 +499,7 @@ test("protections that Trivet would not enforce are singled out", () => {
     excluding("both-ranges", "10.1.0.0/16", "10.42.0.0/16"),
     traefikChart,
     workload("Deployment kube-system/traefik", {
-      containers: [{ args: ["--entryPoints.web.http.middlewares=a-sso@kubernetescrd"] }],
+      containers: [{ image: "traefik", args: ["--entryPoints.web.http.middlewares=a-sso@kubernetescrd"] }],
     }),
     make("TLSOption.traefik.io a/default", { spec: { clientAuth: {} } }),
   ]);
@@ -490,8 +540,8 @@ test("the report names the routes that Trivet's ingress would not serve", () => 
 test("what relied on the bundled Traefik is translated or reported, and the user's own Traefik is copied", () => {
   const objects = [
     k3s,
-    workload("Deployment kube-system/traefik"),
-    make("IngressClass traefik"),
+    bundledTraefik,
+    make("IngressClass traefik", {}, ofRelease("kube-system", "traefik")),
     make("Service kube-system/traefik", {
       spec: { selector: { app: "traefik" }, loadBalancerSourceRanges: ["192.0.2.0/24"] },
       status: { loadBalancer: { ingress: [{ ip: "192.0.2.20" }] } },
@@ -527,12 +577,12 @@ test("what relied on the bundled Traefik is translated or reported, and the user
 test("Kube-OVN stays behind, and tools and settings for the old cluster are reported", () => {
   const plan = planFor([
     node("edge", { "svccontroller.k3s.cattle.io/enablelb": "true" }),
-    ...["kube-ovn-cni", "ovs-ovn", "ovn-central"].map((name) => workload(`DaemonSet kube-system/${name}`)),
-    workload(
-      "DaemonSet metallb-system/speaker",
-      {},
-      { labels: { "helm.toolkit.fluxcd.io/name": "metallb" } },
+    ...["kube-ovn-cni", "ovs-ovn", "ovn-central"].map((name) =>
+      running("kubeovn/kube-ovn", `DaemonSet kube-system/${name}`),
     ),
+    running("metallb/speaker", "DaemonSet metallb-system/speaker", {
+      labels: { "helm.toolkit.fluxcd.io/name": "metallb" },
+    }),
     workload("DaemonSet kube-system/vip", { containers: [{ image: "ghcr.io/kube-vip/kube-vip:v1" }] }),
     make("Service a/fixed", { spec: { type: "LoadBalancer", loadBalancerIP: "192.0.2.9" } }),
   ]);

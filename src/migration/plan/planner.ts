@@ -80,7 +80,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   translateDns(draft);
   translateHelm(draft);
   checkIngress(draft);
-  checkClusterTools(draft);
+  checkClusterTools(draft, selection);
   listImages(draft);
   return draft;
 }

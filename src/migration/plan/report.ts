@@ -14,7 +14,8 @@ const maxListed = 5;
 export const conflictRemedy =
   "delete them from Trivet, or add --keep-existing to leave the source's objects behind";
 
-export function formatPlan(plan: MigrationPlan): string[] {
+/** `isVerbose` lists every object that is left behind. */
+export function formatPlan(plan: MigrationPlan, isVerbose = false): string[] {
   const { source, copies, leftBehind, problems, conflicts } = plan;
   return [
     `Source: ${titles[source.distribution]} ${source.version}`,
@@ -23,10 +24,11 @@ export function formatPlan(plan: MigrationPlan): string[] {
     ...section("Settings for Trivet", settingLines(plan)),
     ...section("Data", dataLines(plan)),
     ...section(
-      `Left behind (${formatCount(leftBehind.length, "object")})`,
-      [...Map.groupBy(leftBehind, ({ reason }) => reason)].map(
-        ([reason, names]) =>
-          `${reason}: ${reason === generatedReason ? formatCount(names.length, "object") : summarize(names)}`,
+      `Left behind (${formatCount(leftBehind.length, "object")}${isVerbose ? "" : "; --verbose lists each"})`,
+      [...Map.groupBy(leftBehind, ({ reason }) => reason)].flatMap(([reason, names]) =>
+        isVerbose
+          ? [`${reason}:`, ...names.map((each) => `  ${formatName(each)}`)]
+          : `${reason}: ${reason === generatedReason ? formatCount(names.length, "object") : summarize(names)}`,
       ),
     ),
     ...section("Will not work, or needs your attention", formatProblems(problems)),

@@ -6,8 +6,9 @@ import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { crdType, definedType, isControlled, typeOf } from "#ops/undo/plan/identity.ts";
 import { accountOfToken, isFinishedPod } from "#ops/undo/plan/special-kinds.ts";
 import { isTrackedName } from "#ops/undo/plan/tracked.ts";
-import { componentOf, isBundledChart } from "./components.ts";
+import { findComponents } from "./components.ts";
 import { detectDistribution } from "./distribution.ts";
+import { autoUpdateAnnotation } from "./existing.ts";
 import { containersOf, Inventory, nameOf, templateOf } from "./inventory.ts";
 import type { Distribution } from "./plan.ts";
 import type { ClusterSnapshot } from "./snapshot.ts";
@@ -18,6 +19,9 @@ const generatedTypes =
   /^((IPAddress|ServiceCIDR)\.networking|ResourceSlice\.resource|\w+\.(coordination|internal\.apiserver))\.k8s\.io$/;
 const generatedNames =
   /^kube-system\/(extension-apiserver-authentication$|kube-apiserver-legacy-|bootstrap-token-)|^kube-public\/cluster-info$/;
+/** Guides copy the label of the default roles into their own, so it is no proof without one of the reserved names. */
+export const defaultRoleNames =
+  /^(system:.*|cluster-admin|admin|edit|view|extension-apiserver-authentication-reader)$/;
 
 /** Without RBAC, no binding identifies the accounts of kube-controller-manager. */
 const controllerAccountNames = new RegExp(
@@ -34,6 +38,7 @@ const controllerAccountNames = new RegExp(
 export class Selection {
   readonly #source: Inventory;
   readonly #distribution: Distribution;
+  readonly #components: Map<KubeObject, string>;
   readonly #excluded: ReadonlyMap<KubeObject, string>;
   readonly #reasons = new Map<KubeObject, string | undefined>();
   readonly #controllerAccounts: Set<KubeObject | undefined>;
@@ -46,6 +51,7 @@ export class Selection {
   ) {
     this.#source = source;
     this.#distribution = distribution;
+    this.#components = findComponents(source, distribution);
     this.#excluded = excluded;
     this.#controllerAccounts = new Set(
       ["ClusterRoleBinding", "RoleBinding"]
@@ -71,12 +77,17 @@ export class Selection {
 
   /** Reports whether the pod, or a replacement from its controller, will run in Trivet. */
   isMigratedPod(pod: KubeObject): boolean {
-    return this.#componentOf(pod) === undefined && this.#inheritedReason(pod) === undefined;
+    return this.componentOf(pod) === undefined && this.#inheritedReason(pod) === undefined;
+  }
+
+  /** Returns the title of the replaced component that the object belongs to. */
+  componentOf(object: KubeObject): string | undefined {
+    return this.#components.get(object) ?? this.#componentOfClass(object);
   }
 
   #ownReason(object: KubeObject): string | undefined {
     if (this.#isGenerated(object)) return generatedReason;
-    const component = this.#componentOf(object);
+    const component = this.componentOf(object);
     if (component !== undefined && !this.#isInUse(object))
       return `part of ${component}, which Trivet replaces`;
     // A deleted PVC or volume keeps serving its pods, sometimes for years.
@@ -125,18 +136,10 @@ export class Selection {
       default:
         return (
           generatedNames.test(`${namespace}/${name}`) ||
-          labels["kubernetes.io/bootstrapping"] === "rbac-defaults" ||
-          "apf.kubernetes.io/autoupdate-spec" in annotations
+          (labels["kubernetes.io/bootstrapping"] === "rbac-defaults" && defaultRoleNames.test(name)) ||
+          annotations[autoUpdateAnnotation] === "true"
         );
     }
-  }
-
-  #componentOf(object: KubeObject): string | undefined {
-    const component = componentOf(object, this.#distribution) ?? this.#componentOfClass(object);
-    if (component !== "Traefik") return component;
-    // After "--disable traefik", users may install their own release with the same name.
-    const chart = this.#source.get("HelmChart.helm.cattle.io", "kube-system", "traefik");
-    return chart && isBundledChart(chart) ? component : undefined;
   }
 
   /** MicroK8s' IngressClasses have common names. They are the user's if the user runs such a controller. */

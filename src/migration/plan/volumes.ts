@@ -16,6 +16,7 @@ import type { PersistentVolumeClaimSpec, PersistentVolumeSpec } from "#kube/kind
 import { snapshotContentType, snapshotType, specOf } from "#ops/undo/plan/data-graph.ts";
 import { typeOf } from "#ops/undo/plan/identity.ts";
 import { bindingAnnotation } from "#ops/undo/plan/volumes.ts";
+import { localProvisioners } from "./component-rules.ts";
 import type { Draft } from "./draft.ts";
 import { nameOf } from "./inventory.ts";
 import type { Inventory } from "./inventory.ts";
@@ -32,8 +33,6 @@ export interface VolumeFacts {
 
 /** On a source's PersistentVolume, "false" keeps its path instead of copying its data, and "true" always copies it. */
 export const copyDataAnnotation = "trivet.dev/migrate-data";
-const localProvisioners =
-  /^(microk8s\.io\/hostpath|rancher\.io\/local-path|cluster\.local\/local-path-provisioner)$/;
 /** The source does not enforce sizes. A volume gets at least this multiple of its data, so that writes still succeed. */
 export const headroom = 1.25;
 

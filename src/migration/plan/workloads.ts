@@ -7,7 +7,7 @@ import { valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { isControlled } from "#ops/undo/plan/identity.ts";
 import { isFinishedJob, prepareJob, preparePod } from "#ops/undo/plan/special-kinds.ts";
-import { componentOf, k3sOwnerOf } from "./components.ts";
+import { k3sOwnerOf } from "./components.ts";
 import type { Draft } from "./draft.ts";
 import { dataOf } from "./inventory.ts";
 import type { Copy } from "./plan.ts";
@@ -38,7 +38,7 @@ export function translateWorkloads(draft: Draft): void {
   draft.report(
     draft.plan.copies
       .map(({ past }) => past)
-      .filter((each) => k3sOwnerOf(each, "Addon") && !isControlled(each) && !componentOf(each, "k3s")),
+      .filter((each) => k3sOwnerOf(each, "Addon") && !isControlled(each) && each.kind !== "RuntimeClass"),
     "These objects are copied, but Trivet does not watch their files in /var/lib/rancher/k3s/server/manifests.",
     'Move your files out of that directory. Apply later changes with kubectl, or list the files in "custom-addons".',
   );

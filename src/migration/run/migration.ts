@@ -27,6 +27,7 @@ export interface MigrationRequest {
   options: MigrationOptions;
   /** Lets an abort proceed while Trivet does not respond. */
   isForced: boolean;
+  isVerbose: boolean;
   /** Applies to each wait separately, but not to copying. */
   timeoutMs: number;
   /** Receives reports for the user. */

@@ -38,7 +38,11 @@ const staleAfterMs = 120_000;
 /** Shows the plan, and rejects if anything prevents it. */
 export async function reviewPlan(migration: Migration): Promise<Survey> {
   const survey = await surveyClusters(migration, await withSource(migration, readCluster));
-  migration.show([...formatSurvey(survey), ...formatIrreversible(migration.state.isSameMachine), ""]);
+  migration.show([
+    ...formatSurvey(survey, migration.isVerbose),
+    ...formatIrreversible(migration.state.isSameMachine),
+    "",
+  ]);
   return requireFeasible(survey);
 }
 

@@ -91,11 +91,11 @@ export function formatIrreversible(isSameMachine: boolean): string[] {
   ]);
 }
 
-export function formatSurvey({ plan, images, blockers }: Survey): string[] {
+export function formatSurvey({ plan, images, blockers }: Survey, isVerbose: boolean): string[] {
   const sizes = new Map(plan.images.map(({ image, sizeBytes }) => [fullImageName(image), sizeBytes]));
   const imageBytes = images.reduce((sum, { name }) => sum + (sizes.get(name) ?? 0), 0);
   return [
-    ...formatPlan(plan),
+    ...formatPlan(plan, isVerbose),
     ...section(
       `Images to copy${imageBytes > 0 ? ` (at least ${formatMebibytes(imageBytes)} before unpacking)` : ""}`,
       images.map(
