@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import type { PersistentVolumeClaim, Service } from "#kube/kinds/types/core-v1.d.ts";
 import { openRequest, send } from "#lib/http/request.ts";
+import type { BufferedResponse } from "#lib/http/request.ts";
 import { waitFor } from "../../harness/harness.ts";
 import type { Kubectl } from "../../harness/harness.ts";
 import { productsDigest, query } from "./database.ts";
@@ -55,6 +56,8 @@ export async function assertSourceInService(shop: Shop): Promise<void> {
 export async function assertServes(shop: Shop, { kubectl, address }: Cluster): Promise<void> {
   await waitForPage(shop, address, nodePortOf(shop));
   await waitForPage(shop, address, 80);
+  if (shop.source.distribution.name === "k3s")
+    await waitFor("Traefik guards /admin", async () => (await get(address, 80, "/admin")).status === 403);
   const coupon = (percent: number) =>
     JSON.stringify(manifest(couponType, "shop/trial", { spec: { percent } }));
   const create = ["create", "--dry-run=server", "--validate=false", "-f", "-"];
@@ -162,7 +165,7 @@ async function assertNoSystemComponents({ kubectl }: Cluster): Promise<void> {
     "--all-namespaces",
   ]);
   const names = items.map(({ metadata }) => `${metadata.namespace ?? ""}/${metadata.name}`);
-  const system = /calico|coredns|metallb|provisioner|svclb|\/traefik$|\.cattle\.io$/;
+  const system = /calico|coredns|metallb|provisioner|svclb|ingress\/traefik$|\.cattle\.io$/;
   assert.deepEqual(
     names.filter((name) => system.test(name)),
     [],
@@ -181,15 +184,14 @@ async function waitForPage(
   greeting = String.raw`\w+`,
 ): Promise<void> {
   await waitFor(`the shop's page at ${host}:${port}`, async () => {
-    const request = openRequest({
-      protocol: "http:",
-      host,
-      port,
-      agent: false,
-      headers: { host: "shop.example.com" },
-    });
-    const { body } = await send(request, { timeoutMs: 2000, maxBytes: 4096 });
+    const { body } = await get(host, port, "/");
     assert.match(body.toString(), new RegExp(`^${greeting} ${shop.password}$`));
     return true;
   });
+}
+
+function get(host: string, port: number, path: string): Promise<BufferedResponse> {
+  const headers = { host: "shop.example.com" };
+  const request = openRequest({ protocol: "http:", host, port, path, agent: false, headers });
+  return send(request, { timeoutMs: 2000, maxBytes: 4096 });
 }

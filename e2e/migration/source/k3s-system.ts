@@ -1,4 +1,4 @@
-/** The objects of a k3s with its packaged components, and with a user's HelmChart and Traefik Middleware. */
+/** The objects of a k3s with its packaged components, and with a user's HelmChart, and an IngressRoute that guards a path. */
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { stringify } from "yaml";
@@ -18,7 +18,10 @@ const images = {
 };
 const addonType = "k3s.cattle.io/v1 Addon";
 const chartType = "helm.cattle.io/v1 HelmChart";
-const middlewareType = "traefik.io/v1alpha1 Middleware";
+/** Traefik reads none of its resources until all of them are served. */
+const traefikKinds =
+  "IngressRoute IngressRouteTCP IngressRouteUDP Middleware MiddlewareTCP ServersTransport ServersTransportTCP TLSOption TLSStore TraefikService";
+const traefikTypes = traefikKinds.split(" ").map((kind) => `traefik.io/v1alpha1 ${kind}`);
 
 export const bannerValues = { text: "summer sale" };
 
@@ -43,7 +46,7 @@ export function k3sSystem(serverAddress: string): System {
   }));
   return {
     images: Object.values(images),
-    crds: [addonType, chartType, `${chartType}Config`, middlewareType].map((type) => crd(type)),
+    crds: [addonType, chartType, `${chartType}Config`, ...traefikTypes].map((type) => crd(type)),
     objects: [
       ...addons.flatMap(({ path, source, objects }) => [
         manifest(addonType, path, { spec: { source } }),
@@ -53,7 +56,7 @@ export function k3sSystem(serverAddress: string): System {
       ...serviceLb("kube-system", "traefik", [80, 443]),
       ...serviceLb("shop", "public", [8088]),
       manifest("v1 Secret", "kube-system/n1.node-password.k3s", { stringData: { hash: "unused" } }),
-      manifest(middlewareType, "shop/compress", { spec: { compress: {} } }),
+      ...guardedRoute(),
     ],
     releases: [
       traefikRelease("Deployment", "kube-system", images.traefik, ["traefik"]),
@@ -82,6 +85,21 @@ function ownedBy(type: string, path: string, objects: Manifest[]): Manifest[] {
       },
     },
   }));
+}
+
+function guardedRoute(): Manifest[] {
+  const route = {
+    kind: "Rule",
+    match: "Host(`shop.example.com`) && PathPrefix(`/admin`)",
+    middlewares: [{ name: "office" }],
+    services: [{ name: "web", port: 80 }],
+  };
+  return [
+    manifest("traefik.io/v1alpha1 Middleware", "shop/office", {
+      spec: { ipAllowList: { sourceRange: ["198.51.100.0/24"] } },
+    }),
+    manifest("traefik.io/v1alpha1 IngressRoute", "shop/admin", { spec: { routes: [route] } }),
+  ];
 }
 
 function localStorage(): Manifest[] {

@@ -72,7 +72,12 @@ export function traefikRelease(
       image,
       rbac: { role: `traefik-${namespace}` },
       container: {
-        command: ["/bin/traefik", "--global.checkNewVersion=false", "--providers.kubernetesIngress"],
+        command: [
+          "/bin/traefik",
+          "--global.checkNewVersion=false",
+          "--providers.kubernetesIngress",
+          ...(kind === "Deployment" ? ["--providers.kubernetesCRD"] : []),
+        ],
         args: ports.map(({ name, targetPort }) => `--entryPoints.${name}.address=:${targetPort}`),
         ports: ports.map(({ port, targetPort }) => ({
           containerPort: targetPort,

@@ -1,5 +1,8 @@
 /** Describes the components that Trivet replaces, according to k3s' `manifests` and MicroK8s' core add-ons. */
+import type { KubeObject } from "#kube/kinds/object.ts";
+import type { Inventory } from "./inventory.ts";
 import type { Distribution } from "./plan.ts";
+import { isTraefikNeeded } from "./traefik.ts";
 
 export interface Component {
   title: string;
@@ -23,12 +26,14 @@ export interface Component {
   types?: RegExp;
   /** Matches the names of the files from which k3s installs it. */
   manifests?: RegExp;
+  /** Reports whether Trivet cannot replace it in this cluster, so that it is copied. */
+  isNeeded?(source: Inventory, members: ReadonlySet<KubeObject>): boolean;
 }
 
 export const localProvisioners =
   /^(microk8s\.io\/hostpath|rancher\.io\/local-path|cluster\.local\/local-path-provisioner)$/;
 
-const traefik = { title: "Traefik", names: /^traefik($|-)/, images: /traefik/ };
+const traefik = { title: "Traefik", names: /^traefik($|-)/, images: /traefik/, isNeeded: isTraefikNeeded };
 
 export const components: readonly Component[] = [
   {

@@ -30,9 +30,12 @@ export function findComponents(source: Inventory, distribution: Distribution): M
   const titles = new Map<KubeObject, string>();
   for (const object of source.objects)
     if (k3sOwnerOf(object, "HelmChart") !== undefined) titles.set(object, "k3s");
-  for (const component of components)
-    if ((component.distribution ?? distribution) === distribution && hasChart(component, source))
-      for (const object of membersOf(component, source)) titles.getOrInsert(object, component.title);
+  for (const component of components) {
+    if ((component.distribution ?? distribution) !== distribution || !hasChart(component, source)) continue;
+    const members = membersOf(component, source);
+    if (component.isNeeded?.(source, members)) continue;
+    for (const object of members) titles.getOrInsert(object, component.title);
+  }
   return titles;
 }
 

@@ -25,7 +25,6 @@ export function translateHelm(draft: Draft): void {
   for (const record of releases.values()) if (draft.copyOf(record)) checkRelease(draft, record, catalog);
   for (const chart of draft.source.list("HelmChart.helm.cattle.io")) {
     const spec = specOf<Record<"chart" | "repo" | "version" | "targetNamespace", string>>(chart);
-    if (isBundledChart(chart)) continue;
     const namespace = spec.targetNamespace || chart.metadata.namespace;
     const record = releases.get(`${namespace}/${nameOf(chart)}`);
     const flags = Object.entries({ repo: spec.repo, version: spec.version, namespace }).flatMap(
@@ -33,7 +32,7 @@ export function translateHelm(draft: Draft): void {
     );
     const isDownloadable = spec.chart && !spec.chart.includes("%{");
     const words = [nameOf(chart), isDownloadable ? spec.chart! : "CHART", ...flags].map(asArgument).join(" ");
-    if (record === undefined)
+    if (record === undefined && !isBundledChart(chart))
       draft.report(
         [chart],
         "k3s has not installed this HelmChart, so there is no release to copy.",

@@ -1,5 +1,6 @@
 /** Enables Trivet's ingress controller in place of the distribution's, and reports the settings that it lacks. */
 import { className } from "#ingress/names.ts";
+import { nginxPrefix } from "#ingress/plan/annotation-names.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { valueIn } from "#kube/contracts/config-key.ts";
@@ -15,7 +16,7 @@ import { previewRoutes } from "./ingress-preview.ts";
 import { translateControllerServices } from "./ingress-services.ts";
 import { containersOf, dataOf, groupOf, nameOf, templateOf } from "./inventory.ts";
 import { translateNginxSettings } from "./nginx-settings.ts";
-import { translateTraefik } from "./traefik.ts";
+import { runsTraefik } from "./traefik.ts";
 
 const classType = "IngressClass.networking.k8s.io";
 const gatewayGroup = "gateway.networking.k8s.io";
@@ -27,10 +28,17 @@ export function checkIngress(draft: Draft): void {
       /^(traefik|nginx-ingress-microk8s-controller)$/.test(nameOf(each)) &&
       !draft.copyOf(each),
   );
-  const adopted = adoptIngresses(draft, controllers);
+  const traefik = draft.workloadsWhere(({ object }) => runsTraefik(object));
+  if (draft.target.get(classType, undefined, className))
+    draft.reportLostProtection(
+      traefik,
+      "Trivet's ingress is enabled. It holds ports 80 and 443 of the nodes, and SERVES INGRESSES WITHOUT TRAEFIK'S RULES.",
+      'Before you migrate, run "trivet disable ingress".',
+    );
+  const adopted = adoptIngresses(draft, controllers, traefik.length > 0);
   if (adopted.length > 0) draft.enable("ingress");
   translateNginxSettings(draft, adopted);
-  translateTraefik(draft, controllers.some((each) => nameOf(each) === "traefik") ? adopted : []);
+  if (controllers.some(runsTraefik)) keepPlainHttp(draft, adopted);
   previewRoutes(draft, adopted);
   checkGateways(draft);
   checkPolicies(draft, controllers);
@@ -42,7 +50,11 @@ export function checkIngress(draft: Draft): void {
 }
 
 /** Returns the Ingresses that Trivet takes over from `controllers`. */
-function adoptIngresses(draft: Draft, controllers: readonly KubeObject[]): (KubeObject & Ingress)[] {
+function adoptIngresses(
+  draft: Draft,
+  controllers: readonly KubeObject[],
+  hasTraefik: boolean,
+): (KubeObject & Ingress)[] {
   const classes = draft.objects(classType);
   const classOf = ({ spec, metadata }: Ingress): string | undefined =>
     spec?.ingressClassName ??
@@ -51,8 +63,8 @@ function adoptIngresses(draft: Draft, controllers: readonly KubeObject[]): (Kube
   const classless = draft
     .objects<Ingress>("Ingress.networking.k8s.io")
     .filter((ingress) => !classes.some((each) => nameOf(each) === classOf(ingress)));
-  // Trivet's proxy would take ports 80 and 443 from the user's own controller.
-  const hasOnlyOwnController = controllers.length === 0 && classes.length > 0;
+  // Trivet's proxy would take ports 80 and 443 from a copied controller. Traefik needs no IngressClass.
+  const hasOnlyOwnController = controllers.length === 0 && (classes.length > 0 || hasTraefik);
   if (hasOnlyOwnController && !draft.target.get(classType, undefined, className)) return [];
   const provided = [
     undefined,
@@ -76,6 +88,14 @@ function adoptIngresses(draft: Draft, controllers: readonly KubeObject[]): (Kube
     "Before you migrate, delete them, or give them a class that the source has.",
   );
   return adopted;
+}
+
+/** Traefik also serves a host with a certificate over HTTP, where Trivet would redirect. */
+function keepPlainHttp(draft: Draft, ingresses: readonly (KubeObject & Ingress)[]): void {
+  for (const ingress of ingresses.filter(({ spec }) => spec?.tls?.length)) {
+    ingress.metadata.annotations![`${nginxPrefix}ssl-redirect`] = "false";
+    draft.copyOf(ingress)!.notes.push("does not redirect to HTTPS, as with Traefik");
+  }
 }
 
 function checkPolicies(draft: Draft, controllers: readonly KubeObject[]): void {
@@ -119,25 +139,11 @@ function aliasesAfter(draft: Draft): AliasView | undefined {
 
 /** These apply to every route without a trace on it, so Trivet's ingress cannot refuse the routes. */
 function checkGlobalProtections(draft: Draft): void {
-  const entryPointFlag = /^--entrypoints\.[^.]+\.http\.(middlewares|tls\.options)\b/i;
-  const protects = (object: KubeObject): boolean => {
-    if (object.kind === "TLSOption")
-      return nameOf(object) === "default" && "clientAuth" in specOf<object>(object);
-    if (draft.copyOf(object)) return false;
-    if (nameOf(object) === "nginx-load-balancer-microk8s-conf")
-      return Object.entries(dataOf(object)).some(
-        ([key, value]) => /^(http|location)-snippet$/.test(key) && value !== "",
-      );
-    return (
-      nameOf(object) === "traefik" &&
-      containersOf(templateOf(object)?.spec).some(({ args = [] }) =>
-        args.some((arg) => entryPointFlag.test(arg)),
-      )
-    );
-  };
+  const settings = draft.source.get("ConfigMap", "ingress", "nginx-load-balancer-microk8s-conf");
+  const hasSnippet = ["http-snippet", "location-snippet"].some((key) => dataOf(settings)[key]);
   draft.reportLostProtection(
-    draft.source.objects.filter(protects),
-    "The old ingress controller applies middlewares, snippets or client certificate checks to all routes. TRIVET WILL SERVE THE ROUTES WITHOUT THEM.",
+    settings && hasSnippet && !draft.copyOf(settings) ? [settings] : [],
+    "The old ingress controller applies snippets to all routes. TRIVET WILL SERVE THE ROUTES WITHOUT THEM.",
     "Before you migrate, add the equivalent ingress-nginx annotations to each Ingress.",
   );
 }

@@ -109,8 +109,6 @@ test("k3s' components stay behind with their pods, but the user's objects next t
     bundledTraefik,
     release("kube-system", "traefik"),
     crd("TLSStore", "traefik.io", ofRelease("kube-system", "traefik-crd")),
-    crd("Middleware", "traefik.io", ofRelease("kube-system", "traefik-crd")),
-    make("Middleware.traefik.io kube-system/auth"),
     make("ClusterRoleBinding helm-kube-system-wiki", {}, ofK3s("helm", "HelmChart", "wiki")),
     make("RuntimeClass wasmer", {}, ofK3s("k3s", "Addon", "runtimes")),
     make("RuntimeClass nvidia", {}, ofK3s("k3s", "Addon", "runtimes")),
@@ -119,9 +117,8 @@ test("k3s' components stay behind with their pods, but the user's objects next t
     workload("Deployment lan/coredns"),
   ];
   const plan = planFor(objects);
-  assert.deepEqual(copied(plan), ["middlewares.traefik.io", "auth", "nvidia", "gpu", "coredns"]);
+  assert.deepEqual(copied(plan), ["nvidia", "gpu", "coredns"]);
   assert.deepEqual(migratedPods(snapshot(...objects)).map(nameOf), ["gpu-a"]);
-  assert.deepEqual(reported(plan, /without Traefik/), ["auth"]);
   assert.deepEqual(reported(plan, /server\/manifests/), ["gpu"]);
 });
 
@@ -497,15 +494,10 @@ test("protections that Trivet would not enforce are singled out", () => {
     make("Subnet.kubeovn.io open", { spec: {} }),
     excluding("old-range", "10.1.0.0/16"),
     excluding("both-ranges", "10.1.0.0/16", "10.42.0.0/16"),
-    traefikChart,
-    workload("Deployment kube-system/traefik", {
-      containers: [{ image: "traefik", args: ["--entryPoints.web.http.middlewares=a-sso@kubernetescrd"] }],
-    }),
-    make("TLSOption.traefik.io a/default", { spec: { clientAuth: {} } }),
   ]);
   assert.deepEqual(
     lostProtections.map(({ name }) => name),
-    ["deny", "private", "old-range", "traefik", "default"],
+    ["deny", "private", "old-range"],
   );
 });
 
@@ -537,7 +529,36 @@ test("the report names the routes that Trivet's ingress would not serve", () => 
   assert.deepEqual(reported(planFor(objects, { target: upgraded }), /ingress-nginx-rules/), ["web"]);
 });
 
-test("what relied on the bundled Traefik is translated or reported, and the user's own Traefik is copied", () => {
+test("Traefik moves if anything depends on its own features", () => {
+  const ofChart = ofRelease("kube-system", "traefik");
+  const plain = [
+    k3s,
+    traefikChart,
+    make("IngressClass traefik", {}, ofChart),
+    crd("IngressRoute", "traefik.io", ofRelease("kube-system", "traefik-crd")),
+    make("IngressRoute.traefik.io kube-system/dashboard", {}, ofChart),
+    ingress("web"),
+  ];
+  const args = ["--entryPoints.web.http.middlewares=a-sso@kubernetescrd"];
+  for (const objects of [
+    [bundledTraefik, make("IngressRoute.traefik.io a/admin")],
+    [bundledTraefik, make("HelmChartConfig.helm.cattle.io kube-system/traefik")],
+    [bundledTraefik, ingress("vault", { "traefik.ingress.kubernetes.io/router.tls": "true" })],
+    [bundledTraefik, ingress("pasted", { [`${prefix}rewrite-target`]: "/" })],
+    [bundledTraefik, make("Service a/web", { spec: { ports: [{ port: 443 }] } })],
+    [workload("Deployment kube-system/traefik", { containers: [{ image: "traefik", args }] }, ofChart)],
+  ]) {
+    const plan = planFor([...plain, ...objects]);
+    assert.equal(copied(plan).filter((name) => /^(traefik|dashboard)$/.test(name)).length, 3);
+    assert.ok(!plan.settings.addons.includes("ingress"));
+    assert.deepEqual(plan.lostProtections, []);
+    const target = snapshot(make("IngressClass trivet"));
+    assert.deepEqual(reported(planFor([...plain, ...objects], { target }), /WITHOUT TRAEFIK/), ["traefik"]);
+  }
+  assert.deepEqual(copied(planFor([...plain, bundledTraefik])), ["web"]);
+});
+
+test("Trivet's ingress takes the place of a Traefik with plain Ingresses, but not of the user's own", () => {
   const objects = [
     k3s,
     bundledTraefik,
@@ -548,17 +569,12 @@ test("what relied on the bundled Traefik is translated or reported, and the user
     }),
     make("IPAddressPool.metallb.io metallb-system/lan", { spec: { addresses: ["192.0.2.16/28"] } }),
     make("ConfigMap a/tunnel", { data: { origin: "http://traefik.kube-system.svc:80" } }),
-    ingress("vault", { "traefik.ingress.kubernetes.io/router.entrypoints": "websecure" }),
-    make("Service a/vault", { spec: { ports: [{ port: 443 }] } }),
-    ingress("pasted", { [`${prefix}rewrite-target`]: "/" }),
+    make("Ingress a/vault", { spec: { tls: [{ hosts: ["vault"] }] } }),
     ingress("dormant", { "kubernetes.io/ingress.class": "nginx" }),
   ];
   const plan = planFor([...objects, traefikChart]);
-  assert.deepEqual(
-    [/contain traefik/, /plain HTTP/, /rewrite-target/].map((text) => reported(plan, text).join()),
-    ["tunnel", "vault", "pasted"],
-  );
-  assert.equal(fieldOf(plan, "vault", "metadata", "annotations", `${prefix}force-ssl-redirect`), "true");
+  assert.deepEqual(reported(plan, /contain traefik/), ["tunnel"]);
+  assert.equal(fieldOf(plan, "vault", "metadata", "annotations", `${prefix}ssl-redirect`), "false");
   assert.deepEqual(
     plan.lostProtections.map(({ name }) => name),
     ["dormant", "traefik"],

@@ -142,10 +142,11 @@ export class Selection {
     }
   }
 
-  /** MicroK8s' IngressClasses have common names. They are the user's if the user runs such a controller. */
+  /** The IngressClasses of MicroK8s' ingress-nginx have common names. They are the user's if the user runs such a controller. */
   #componentOfClass(object: KubeObject): string | undefined {
     if (this.#distribution !== "microk8s" || typeOf(object) !== "IngressClass.networking.k8s.io")
       return undefined;
+    if (specOf<{ controller: string }>(object).controller?.startsWith("traefik.io/")) return undefined;
     const hasOwnNginx = (): boolean =>
       this.#copiedWorkloads().some((each) =>
         containersOf(templateOf(each)?.spec).some(({ image = "" }) =>
