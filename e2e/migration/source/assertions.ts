@@ -108,11 +108,15 @@ export async function assertManageable(shop: Shop, { kubectl, address }: Cluster
   );
   await waitForPage(shop, address, nodePortOf(shop), "upgraded");
   await kubectl.ok(["wait", "-n", "shop", "job/report-now", "--for=condition=Complete", "--timeout=180s"]);
-  if (shop.source.distribution.name === "k3s")
-    assert.deepEqual(
-      JSON.parse(await helm(kubectl, "get", "values", "-n", "shop", "banner", "-o", "json")),
-      bannerValues,
-    );
+  if (shop.source.distribution.name !== "k3s") return;
+  assert.deepEqual(
+    JSON.parse(await helm(kubectl, "get", "values", "-n", "shop", "banner", "-o", "json")),
+    bannerValues,
+  );
+  const chart = JSON.stringify(manifest("helm.cattle.io/v1 HelmChart", "kube-system/banner"));
+  const { code, stderr } = await kubectl.run(["apply", "-f", "-"], chart);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /Trivet does not act on this object/);
 }
 
 function lastingFields({ kind, metadata, spec, status, data }: ShopObject): object {
@@ -165,7 +169,7 @@ async function assertNoSystemComponents({ kubectl }: Cluster): Promise<void> {
     "--all-namespaces",
   ]);
   const names = items.map(({ metadata }) => `${metadata.namespace ?? ""}/${metadata.name}`);
-  const system = /calico|coredns|metallb|provisioner|svclb|ingress\/traefik$|\.cattle\.io$/;
+  const system = /calico|coredns|metallb-system|provisioner|svclb|ingress\/traefik$|\.k3s\.cattle\.io$/;
   assert.deepEqual(
     names.filter((name) => system.test(name)),
     [],

@@ -183,6 +183,19 @@ test("a HelmChart becomes its release, with a command that is safe to paste", ()
   assert.deepEqual(reported(plan, /./), ["new"]);
 });
 
+test("the kinds that configure a replaced component stay, with a warning, but not those of policies", () => {
+  const plan = planFor([
+    k3s,
+    ...["HelmChartConfig.helm.cattle.io", "IPAddressPool.metallb.io", "NetworkPolicy.cilium.io"].flatMap(
+      (type) => [crd(type.split(".")[0]!, type.replace(/^\w+\./, "")), make(`${type} kube-system/mine`)],
+    ),
+    crd("HelmChart", "helm.cattle.io"),
+  ]);
+  assert.deepEqual(copied(plan), ["helmchartconfigs.helm.cattle.io", "ipaddresspools.metallb.io"]);
+  const warning = fieldOf(plan, copied(plan)[0]!, "spec", "versions", "0", "deprecationWarning");
+  assert.match(String(warning), /does not act on this object: run "helm upgrade"/);
+});
+
 test("removed APIs are translated or reported, also inside Helm releases", () => {
   const apiVersion = "policy/v1beta1";
   const plan = planFor([

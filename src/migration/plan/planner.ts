@@ -9,6 +9,7 @@ import { Draft } from "./draft.ts";
 import { resolveExisting } from "./existing.ts";
 import { translateHelm } from "./helm.ts";
 import { listImages } from "./images.ts";
+import { markInertKinds } from "./inert-kinds.ts";
 import { checkIngress } from "./ingress.ts";
 import { Inventory, objectNameOf, templateOf } from "./inventory.ts";
 import { translateLoadBalancers } from "./load-balancers.ts";
@@ -71,6 +72,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   }
   draft.enable("compatibility-classes");
   checkAccess(draft, enforcesRbac);
+  markInertKinds(draft);
   translateApis(draft);
   translateWorkloads(draft);
   translateNodes(draft, inputs.nodeNames ?? {});

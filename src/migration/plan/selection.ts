@@ -9,6 +9,7 @@ import { isTrackedName } from "#ops/undo/plan/tracked.ts";
 import { findComponents } from "./components.ts";
 import { detectDistribution } from "./distribution.ts";
 import { autoUpdateAnnotation } from "./existing.ts";
+import { isInertCrd } from "./inert-kinds.ts";
 import { containersOf, Inventory, nameOf, templateOf } from "./inventory.ts";
 import type { Distribution } from "./plan.ts";
 import type { ClusterSnapshot } from "./snapshot.ts";
@@ -157,10 +158,12 @@ export class Selection {
     return name === "public" || (name === "nginx" && !hasOwnNginx()) ? "the ingress add-on" : undefined;
   }
 
-  /** A component's CRD or RuntimeClass is copied if the user's objects need it. */
+  /** A component's CRD or RuntimeClass is copied if the user's objects or manifests need it. */
   #isInUse(object: KubeObject): boolean {
     if (typeOf(object) === crdType)
-      return this.#source.list(definedType(object)!).some((each) => this.reasonToLeave(each) === undefined);
+      return this.#source
+        .list(definedType(object)!)
+        .some((each) => isInertCrd(object) || this.reasonToLeave(each) === undefined);
     return (
       typeOf(object) === "RuntimeClass.node.k8s.io" &&
       this.#copiedWorkloads().some((each) => templateOf(each)?.spec?.runtimeClassName === nameOf(object))
