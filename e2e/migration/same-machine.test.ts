@@ -94,6 +94,8 @@ for (const distribution of ["microk8s", "k3s"] as const)
         await assertMigrated(shop, target);
         await assertExtrasRun(target.kubectl);
         await assertSourceDataUnchanged(shop);
+        if (distribution === "microk8s")
+          assert.match(await source.mustRun("n1", ["microk8s", "kubectl", "get", "pods"]), /bare .* Running/);
         await source.mustRun("n1", ["touch", `${staticPath}/from-the-host`]);
         await target.kubectl.ok(["exec", "bare", "--", "cat", "/notes/from-the-host"]);
 

@@ -20,6 +20,7 @@ import { applyArgumentFiles, ensureNode } from "#migration/microk8s/node.ts";
 import { formatStatus, formatToken, stoppedText, workerText } from "#migration/microk8s/output.ts";
 import type { StatusFormat, TokenFormat } from "#migration/microk8s/output.ts";
 import { readClusterStatus } from "#migration/microk8s/status.ts";
+import { hasReplacedMicrok8s, readState } from "#migration/run/state.ts";
 import { disableCommand, enableCommand } from "../addons/actions.ts";
 import { startCommand, stopCommand, stopPodsCommand } from "../node/actions.ts";
 import { addonTeardown as teardown } from "../shared/addon-teardown.ts";
@@ -38,7 +39,7 @@ const singleUseTtlSeconds = 7 * 24 * 3600;
 export async function installCommand(context: CommandContext, { dataDir }: Flags): Promise<void> {
   requireLinux();
   requireRoot("microk8s install");
-  installMicrok8sCommand(context.launcher);
+  installMicrok8sCommand(context.launcher, { hidesSnap: hasReplacedMicrok8s(readState(dataDir)) });
   await ensureNode(context, dataDir);
   context.print(
     'The command "microk8s" now runs Trivet. Members of the group microk8s can run it as root, without a password.',

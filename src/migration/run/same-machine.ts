@@ -2,6 +2,7 @@
 import { customAddons } from "#addons/installer/setting-group.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
+import { runBestEffort } from "#lib/async/progress.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { canonicalPath } from "#lib/host/paths.ts";
@@ -16,10 +17,12 @@ import { requireCgroups, requireDisk } from "#ops/service/preflight.ts";
 import { readSettingsInput } from "#ops/setup/settings-input.ts";
 import { setUpNode } from "#ops/setup/up.ts";
 import type { SetupOutcome } from "#ops/setup/up.ts";
+import { installMicrok8sCommand } from "#release/tools/microk8s-command.ts";
 import { importImages } from "./images.ts";
 import { MigrationError, step } from "./migration.ts";
 import type { Migration, MigrationRequest } from "./migration.ts";
 import { sealingKeysOf } from "./sealed-snapshot.ts";
+import { hasReplacedMicrok8s } from "./state.ts";
 
 /** Returns the name of the future node, by the name of the source's node. */
 export function planReplacement(
@@ -76,6 +79,13 @@ export async function startPhase(migration: Migration): Promise<void> {
   if (!migration.state.isSameMachine) return;
   await setUp(migration, false, () => undefined);
   await importImages(migration);
+  const { context, state } = migration;
+  if (hasReplacedMicrok8s(state))
+    await runBestEffort(
+      'installing the command "microk8s"',
+      (text) => context.progress.line(text),
+      () => installMicrok8sCommand(context.launcher, { hidesSnap: true }),
+    );
 }
 
 /** Copies inside the source's directories would change its volumes, or be deleted by its uninstaller. */

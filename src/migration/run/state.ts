@@ -104,3 +104,10 @@ export function removeWorkFiles(dataDir: string): void {
 export function hasReached(state: MigrationState, phase: Phase): boolean {
   return phases.indexOf(state.phase) >= phases.indexOf(phase);
 }
+
+/** The snap is then stopped, and its commands would advise starting it next to Trivet. */
+export function hasReplacedMicrok8s(state: MigrationState | undefined): boolean {
+  return (
+    state?.distribution === "microk8s" && state.isSameMachine && hasReached(state, "start") && !state.aborting
+  );
+}

@@ -1,6 +1,7 @@
 /**
  * Installs and removes what `snap install microk8s` gives a host besides Kubernetes: the `microk8s` commands, a group
- * whose members may use them, and the file for the node's failure domain. A real MicroK8s is never replaced or hidden.
+ * whose members may use them, and the file for the node's failure domain. A real MicroK8s is never replaced, and
+ * is hidden only after a migration has stopped it.
  */
 import { existsSync, lstatSync, readdirSync, readlinkSync, rmdirSync, rmSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -49,8 +50,8 @@ export function requireNoRealMicrok8s(launcher: string): void {
     );
 }
 
-export function installMicrok8sCommand(launcher: string): void {
-  requireNoRealMicrok8s(launcher);
+export function installMicrok8sCommand(launcher: string, { hidesSnap = false } = {}): void {
+  if (!hidesSnap) requireNoRealMicrok8s(launcher);
   // A syntax error in a sudoers file can lock the administrator out.
   if (!/^[\w/.-]+$/.test(privilegedScriptPath()))
     throw new Error(`failed to write a sudo rule: ${commandsPrefix()} contains special characters`);
@@ -60,7 +61,8 @@ export function installMicrok8sCommand(launcher: string): void {
   write(privilegedScriptPath(), script("microk8s", run()).text, 0o755);
   for (const { name, path, args } of commands()) {
     const preferSnap = `[ ! -x /snap/bin/${name} ] || exec /snap/bin/${name} "$@"`;
-    write(path, script(name, [preferSnap, preferLaterInPath(name), run(...args)].join("\n")).text, 0o755);
+    const yielding = hidesSnap ? [] : [preferSnap, preferLaterInPath(name)];
+    write(path, script(name, [...yielding, run(...args)].join("\n")).text, 0o755);
   }
   const rule = `%${microk8sGroup} ALL=(root) NOPASSWD: ${privilegedScriptPath()}`;
   write(sudoersPath, `# ${ownershipMarker}\n${rule}\n`, 0o440);
