@@ -2,8 +2,11 @@
 import { valueIn } from "#kube/contracts/config-key.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { customDnsName, dnsSettingsName, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { familyOf } from "#kube/kinds/ip-families.ts";
+import { parseIp } from "#kube/kinds/ip.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { Node, ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
+import { getOwn } from "#lib/base/json.ts";
 import { readCustomConfig } from "#network/dns/custom/server-blocks.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { readCorefile } from "./corefile.ts";
@@ -51,6 +54,7 @@ function translateCorefile(draft: Draft, main: KubeObject | undefined, custom: K
       `These CoreDNS directives are not translated: ${untranslated.join("; ")}.`,
       'Add "hosts" or "aliases" to the ConfigMap kube-system/kube-dns, or run CoreDNS as a workload and list it in "stubDomains".',
     );
+  hosts.push(...nodeHosts(draft, dataOf(main)["NodeHosts"] ?? ""));
   const { ".": upstream, ...stubDomains } = Object.fromEntries(forwarders);
   const data = {
     ...(upstream && { upstreamNameservers: JSON.stringify(upstream) }),
@@ -58,6 +62,19 @@ function translateCorefile(draft: Draft, main: KubeObject | undefined, custom: K
     ...(hosts.length > 0 && { hosts: `${hosts.join("\n")}\n` }),
   };
   draft.addSettings({ namespace: settingsNamespace, name: dnsSettingsName }, data, origins);
+}
+
+/** k3s resolves the names of its nodes. Each name gets the address of the node that takes its place. */
+function nodeHosts({ plan, target }: Draft, text: string): string[] {
+  return [...text.matchAll(/^\s*([\da-f.:]+)\s+([^#\n]+)/gim)].flatMap(([, old = "", words = ""]) => {
+    const names = words.trim();
+    const node = target.get("Node", undefined, getOwn(plan.nodeNames, names)) as Node | undefined;
+    const own = node?.status?.addresses
+      ?.filter(({ type }) => type === "InternalIP")
+      .map(({ address }) => address);
+    const address = (own ?? [old]).find((each) => familyOf(each) === familyOf(old));
+    return address !== undefined && parseIp(address) ? `${address} ${names}` : [];
+  });
 }
 
 function checkDnsAddress(draft: Draft): void {

@@ -25,6 +25,7 @@ export function listImages(draft: Draft): void {
     sourceNodes: [...(holders.get(fullImageName(image)) ?? [])].sort(),
     sizeBytes: sizes.get(fullImageName(image)),
   }));
+  if (draft.isSameMachine) return;
   draft.report(
     draft.workloadsWhere(({ spec }) =>
       containersOf(spec).some((each) => isOnLocalhost(each) && each.imagePullPolicy !== "Never"),

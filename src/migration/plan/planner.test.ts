@@ -338,6 +338,28 @@ test("the Corefile's servers and hosts are translated, and other directives are 
   assert.match(plan.problems[0]!.cause, /: forward . tls:\/\/192.0.2.55; rewrite name a.$/);
 });
 
+test("node names keep resolving, CronJobs keep their zone, and users of the old API port are reported", () => {
+  const at = (address: string) => ({ status: { addresses: [{ type: "InternalIP", address }] } });
+  const objects = [
+    k3s,
+    make("ConfigMap kube-system/coredns", {
+      data: { NodeHosts: "192.0.2.1 old\n2001:db8::1 old\n192.0.2.7 nas\n" },
+    }),
+    make("CronJob a/nightly", { spec: { schedule: "0 3 * * *" } }),
+    make("Endpoints default/kubernetes", { subsets: [{ ports: [{ port: 6443 }] }] }),
+    make("ConfigMap a/agent", { data: { server: "https://192.0.2.1:6443" } }),
+  ];
+  const target = snapshot({ ...node("new"), ...at("192.0.2.2") });
+  const plan = planFor(objects, { target, timeZone: "Asia/Tokyo" });
+  assert.equal(fieldOf(plan, "kube-dns", "data", "hosts"), "192.0.2.2 old\n192.0.2.7 nas\n");
+  assert.equal(fieldOf(plan, "nightly", "spec", "timeZone"), "Asia/Tokyo");
+  assert.deepEqual(reported(plan, /contain 6443/), ["agent"]);
+  assert.equal(
+    fieldOf(planFor(objects, { timeZone: "Asia/Tokyo" }), "nightly", "spec", "timeZone"),
+    undefined,
+  );
+});
+
 test("a new cluster gets coredns-custom unchanged, and the unsupported parts are reported", () => {
   const data = { "a.override": "rewrite name a b\nwhoami" };
   const plan = planFor([make("ConfigMap kube-system/coredns-custom", { data })]);
@@ -375,7 +397,7 @@ test("the report names what depended on MicroK8s, without terminal escapes", () 
       { annotations: { "traefik.ingress.kubernetes.io/router.middlewares": "auth" } },
     ),
   );
-  const plan = planMigration({ source: { ...source, enforcesRbac: false } });
+  const plan = planMigration({ source: { ...source, enforcesRbac: false }, isSameMachine: false });
   assert.deepEqual(
     [/RBAC/, /hostPath/, /ALLOWED/, /old ingress/, /TCP/, /503/, /localhost/].map((text) =>
       reported(plan, text).join(),

@@ -29,6 +29,8 @@ export interface PlanInputs extends VolumeFacts {
   target?: ClusterSnapshot | undefined;
   /** Defaults to true without a `target`. */
   isSameMachine?: boolean | undefined;
+  /** The zone of the source's CronJobs, which its API does not reveal. */
+  timeZone?: string | undefined;
   /** The Trivet node for a source node. By default that is the node with the same name, or else the least used one. */
   nodeNames?: Readonly<Record<string, string>> | undefined;
   /** Leaves an object behind if Trivet has another one with its name. */
@@ -74,7 +76,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   checkAccess(draft, enforcesRbac);
   markInertKinds(draft);
   translateApis(draft);
-  translateWorkloads(draft);
+  translateWorkloads(draft, inputs.timeZone);
   translateNodes(draft, inputs.nodeNames ?? {});
   translateVolumes(draft, inputs);
   translateServices(draft);

@@ -1,7 +1,9 @@
 /** Prepares Jobs, CronJobs and pods, and reports what workloads need from their hosts. */
+import { defaultPorts } from "#cluster/state/defaults.ts";
 import { valueIn } from "#kube/contracts/config-key.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { isTimeZone } from "#kube/kinds/time-zone.ts";
 import type { CronJobSpec, JobStatus } from "#kube/kinds/types/batch-v1.d.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
@@ -10,6 +12,7 @@ import { isFinishedJob, prepareJob, preparePod } from "#ops/undo/plan/special-ki
 import { k3sOwnerOf } from "./components.ts";
 import type { Draft } from "./draft.ts";
 import { dataOf } from "./inventory.ts";
+import type { Inventory } from "./inventory.ts";
 import type { Copy } from "./plan.ts";
 
 /** Paths whose content every node provides. */
@@ -23,12 +26,13 @@ const interimConditions = new Map([
   ["Failed", "FailureTarget"],
 ]);
 
-export function translateWorkloads(draft: Draft): void {
+export function translateWorkloads(draft: Draft, timeZone: string | undefined): void {
   for (const copy of draft.copies("Job.batch")) translateJob(draft, copy);
   for (const copy of draft.copies("Pod")) preparePod({ ...copy, notes: [] });
   // The writer resumes a CronJob after it has restored the time of its last run.
   for (const object of draft.objects("CronJob.batch")) specOf<CronJobSpec>(object).suspend = true;
-  noteTimeZone(draft);
+  keepTimeZone(draft, timeZone);
+  checkApiPort(draft);
   checkHostPaths(draft);
   draft.report(
     draft.workloadsWhere(({ spec }) => spec.runtimeClassName),
@@ -44,16 +48,36 @@ export function translateWorkloads(draft: Draft): void {
   );
 }
 
-/** The source's API does not reveal its zone. A cluster that is created on the source's machine gets the same one. */
-function noteTimeZone(draft: Draft): void {
-  if (draft.target.objects.length === 0) return;
+/** A cluster that is created on the source's machine gets the same zone. */
+function keepTimeZone(draft: Draft, sourceZone: string | undefined): void {
+  if (draft.isSameMachine) return;
   const zone = valueIn(
     dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName)),
     clusterSettings.cronJobTimeZone,
   );
-  for (const { object, notes } of draft.copies("CronJob.batch"))
-    if (specOf<CronJobSpec>(object).timeZone === undefined)
-      notes.push(`has no timeZone, and runs in ${zone}`);
+  for (const { object, notes } of draft.copies("CronJob.batch")) {
+    const spec = specOf<CronJobSpec>(object);
+    if (spec.timeZone !== undefined || spec.schedule?.includes("TZ=") || sourceZone === zone) continue;
+    if (sourceZone !== undefined && isTimeZone(sourceZone)) {
+      spec.timeZone = sourceZone;
+      notes.push(`gets the source's time zone, ${sourceZone}`);
+    } else notes.push(`has no timeZone, and runs in ${zone}`);
+  }
+}
+
+function checkApiPort(draft: Draft): void {
+  const portOf = (cluster: Inventory): unknown => {
+    const endpoints = cluster.get("Endpoints", "default", "kubernetes");
+    return endpoints && valueAt(endpoints, ["subsets", "0", "ports", "0", "port"]);
+  };
+  const [old, current = defaultPorts.api] = [portOf(draft.source), portOf(draft.target)];
+  // Port 443 appears in too many other roles.
+  if (typeof old !== "number" || old === current || old === 443) return;
+  draft.report(
+    draft.objectsContaining(String(old)),
+    `These objects contain ${old}, the port of the source's API.`,
+    `If they connect to the API, use https://kubernetes.default.svc, or port ${Number(current)} of a control-plane node.`,
+  );
 }
 
 function translateJob(draft: Draft, copy: Copy): void {

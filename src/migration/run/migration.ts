@@ -116,9 +116,10 @@ export function withMigrationLock<T>(dataDir: string, work: () => Promise<T>): P
 }
 
 export function planInputsOf({ state }: Migration): Omit<PlanInputs, "source"> {
-  const { options, volumes, isSameMachine } = state;
+  const { options, volumes, isSameMachine, timeZone } = state;
   return {
     isSameMachine,
+    timeZone,
     nodeNames: options.node,
     keepExisting: options.keepExisting,
     volumeNodes: Object.fromEntries(volumes.map(({ volume, sourceNode }) => [volume, sourceNode])),

@@ -22,6 +22,7 @@ import { importImages } from "./images.ts";
 import { MigrationError, step } from "./migration.ts";
 import type { Migration, MigrationRequest } from "./migration.ts";
 import { sealingKeysOf } from "./sealed-snapshot.ts";
+import { importedFlags } from "./settings.ts";
 import { hasReplacedMicrok8s } from "./state.ts";
 
 /** Returns the name of the future node, by the name of the source's node. */
@@ -109,6 +110,7 @@ function setUp(
   const importsRegistries =
     state.distribution === "k3s" && !("registries-file" in configured) && hasUsableRegistries(warn);
   const flags = {
+    ...importedFlags(state, configured, dryRun),
     name: Object.values(node),
     "registries-file": importsRegistries ? [k3sRegistriesFile] : [],
   };

@@ -67,6 +67,15 @@ const stateSchema = v.object({
   uncopiedPaths: v.optional(v.array(v.string())),
   /** Trivet's load balancer pool before the migration extended it. */
   previousPool: text,
+  /** The distribution's settings that a node on the same machine gets. */
+  imported: v.optional(
+    v.object({
+      flags: v.record(v.string(), v.array(v.string())),
+      kubelet: v.record(v.string(), v.union([v.number(), v.array(v.string())])),
+    }),
+  ),
+  /** The zone of the source's host, in which its CronJobs ran. */
+  timeZone: text,
 });
 
 export type MigrationOptions = v.InferOutput<typeof optionsSchema>;

@@ -22,6 +22,7 @@ import { surveyImages } from "./images.ts";
 import { MigrationError, planInputsOf, withTarget } from "./migration.ts";
 import type { Migration } from "./migration.ts";
 import { checkThisMachine } from "./same-machine.ts";
+import { describeImported, surveySettings } from "./settings.ts";
 import { copyOf } from "./volumes.ts";
 import type { Hosts } from "./volumes.ts";
 
@@ -29,6 +30,8 @@ export interface Survey {
   plan: MigrationPlan;
   hosts: Hosts;
   images: ImageTransfer[];
+  /** Describes the distribution's settings that the new node gets. */
+  imported: string[];
   /** What prevents the migration, apart from the plan's conflicts. */
   blockers: Error[];
 }
@@ -36,11 +39,16 @@ export interface Survey {
 export async function surveyClusters(migration: Migration, source: ClusterSnapshot): Promise<Survey> {
   const { state } = migration;
   const target = state.isSameMachine ? undefined : await withTarget(migration, readCluster);
-  const inputs = { ...planInputsOf(migration), source, target };
   const hosts: Hosts = {
     source: (name) => hostIn(migration, source, name),
     target: (name) => (target ? hostIn(migration, target, name) : { name }),
   };
+  const sourceHosts = nodesOf(source)
+    .filter(isNodeReady)
+    .map((node) => hosts.source(nameOf(node)));
+  const server = sourceHosts.find(({ name }) => isServer(source, name)) ?? sourceHosts[0];
+  const lostSettings = state.phase === "copy" ? await surveySettings(state, nodesOf(source), server) : [];
+  const inputs = { ...planInputsOf(migration), source, target };
   const blockers = (state.phase === "copy" ? findObstacles(source) : []).map(
     (text): Error => new MigrationError(text),
   );
@@ -69,13 +77,11 @@ export async function surveyClusters(migration: Migration, source: ClusterSnapsh
       ),
     );
   await requireCapacity(migration, plan).catch(block);
-  const sourceHosts = nodesOf(source)
-    .filter(isNodeReady)
-    .map((node) => hosts.source(nameOf(node)));
+  plan.problems.push(...lostSettings);
   const images = (await surveyImages(migration, source, plan, sourceHosts).catch(block)) ?? [];
   if (state.isSameMachine) await checkThisMachine(migration, plan).catch(block);
   else if (state.distribution === "k3s" && sourceHosts[0]) await reportRegistries(plan, sourceHosts[0]);
-  return { plan, hosts, images, blockers };
+  return { plan, hosts, images, imported: describeImported(state), blockers };
 }
 
 /** The exceptions to the rule that the source's data stays as it is. */
@@ -91,11 +97,12 @@ export function formatIrreversible(isSameMachine: boolean): string[] {
   ]);
 }
 
-export function formatSurvey({ plan, images, blockers }: Survey, isVerbose: boolean): string[] {
+export function formatSurvey({ plan, images, imported, blockers }: Survey, isVerbose: boolean): string[] {
   const sizes = new Map(plan.images.map(({ image, sizeBytes }) => [fullImageName(image), sizeBytes]));
   const imageBytes = images.reduce((sum, { name }) => sum + (sizes.get(name) ?? 0), 0);
   return [
     ...formatPlan(plan, isVerbose),
+    ...section("Settings from the source, unless Trivet's configuration has its own", imported),
     ...section(
       `Images to copy${imageBytes > 0 ? ` (at least ${formatMebibytes(imageBytes)} before unpacking)` : ""}`,
       images.map(
@@ -111,6 +118,11 @@ export function formatSurvey({ plan, images, blockers }: Survey, isVerbose: bool
 
 export function nodesOf({ objects }: ClusterSnapshot): Node[] {
   return new Inventory(objects.filter(({ kind }) => kind === "Node")).list<Node>("Node");
+}
+
+function isServer(cluster: ClusterSnapshot, name: string): boolean {
+  const { labels = {} } = nodesOf(cluster).find((each) => nameOf(each) === name)?.metadata ?? {};
+  return Object.keys(labels).some((key) => /\/(control-plane|microk8s-controlplane)$/.test(key));
 }
 
 function hostIn({ state }: Migration, cluster: ClusterSnapshot, name: string): Host {
