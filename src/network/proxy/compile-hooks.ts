@@ -28,6 +28,8 @@ export interface ProxyNode extends NodeView {
   ownServiceIPs: readonly string[];
   /** Also serves NodePorts on 127.0.0.1. The kernel has no equivalent for ::1. */
   localhostNodePorts?: boolean | undefined;
+  /** TCP ports of this node that only pods and these nodes may connect to. */
+  closed?: { ports: readonly number[]; nodeIPs: readonly string[] } | undefined;
 }
 
 export function serviceTable(family: IpFamily): string {
@@ -113,7 +115,11 @@ function filterChains(node: ProxyNode): Record<string, Chain> {
         ...rangesOf(node).map((range) => `${ip} daddr ${range} fib daddr type != local goto refuse`),
       ],
     },
-    "guard-prerouting": baseChain("filter", "prerouting", -110, [...protectLoopback(node), guard]),
+    "guard-prerouting": baseChain("filter", "prerouting", -110, [
+      ...protectLoopback(node),
+      ...closePorts(node),
+      guard,
+    ]),
     "guard-output": baseChain("filter", "output", -110, [guard]),
     "filter-input": baseChain("filter", "input", 0, [dropInvalid("saddr"), ...awaitApi, ...refusals]),
     "filter-forward": baseChain("filter", "forward", 0, [
@@ -143,6 +149,17 @@ function protectLoopback({ family, localhostNodePorts }: ProxyNode): string[] {
   if (family !== "IPv4") return [];
   const from = localhostNodePorts ? 'iifname != "lo"' : `iifname "${overlay.bridge}"`;
   return ["daddr", "saddr"].map((field) => `ip ${field} ${familySyntax.IPv4.loopback} ${from} drop`);
+}
+
+/** The rule precedes DNAT, so it covers NodePorts, load balancers, host ports and the ingress alike. */
+function closePorts({ family, closed, clusterCidr }: ProxyNode): string[] {
+  if (closed === undefined) return [];
+  const strangers = [clusterCidr, ...closed.nodeIPs].map(
+    (each) => `${familySyntax[family].ip} saddr != ${each}`,
+  );
+  return [
+    `ct state new tcp dport { ${closed.ports.join(", ")} } iifname != "lo" fib daddr type local ${strangers.join(" ")} drop`,
+  ];
 }
 
 function nodePortLookup({ family, localhostNodePorts }: ProxyNode): string {

@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
+import { closedPortsOf } from "#kube/contracts/closed-ports.ts";
+import { compileHooks } from "./compile-hooks.ts";
 import type { ProxyNode } from "./compile-hooks.ts";
 import type { EndpointSlice, Service } from "#network/state/objects.ts";
 import { renderChange, renderRuleset } from "#network/nftables/ruleset.ts";
@@ -29,6 +31,20 @@ const webSlice = slice(
     ["10.42.2.2", "n2"],
   ],
 );
+
+test("closed ports admit only pods and nodes, and their annotation cannot inject a rule", () => {
+  const ports = closedPortsOf({
+    metadata: { annotations: { "trivet.dev/closed-ports": "80, 443,0,1e9,} accept,80" } },
+  });
+  const rulesOf = (closed?: ProxyNode["closed"]) =>
+    compileHooks({ ...node, closed }).chains.get("guard-prerouting")!.rules;
+  assert.deepEqual(
+    rulesOf({ ports, nodeIPs: ["192.0.2.2"] }).filter((rule) => !rulesOf().includes(rule)),
+    [
+      'ct state new tcp dport { 80, 443 } iifname != "lo" fib daddr type local ip saddr != 10.42.0.0/16 ip saddr != 192.0.2.2 drop',
+    ],
+  );
+});
 
 test("every kind of Service", () => {
   const services = [

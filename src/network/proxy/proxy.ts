@@ -16,6 +16,7 @@ import {
   filterByFamily,
 } from "#kube/kinds/ip-families.ts";
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
+import { closedPortsOf } from "#kube/contracts/closed-ports.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
 import type { AddedServiceCidrs } from "./added-service-cidrs.ts";
 import { attemptAll } from "#network/kernel/tools.ts";
@@ -26,6 +27,7 @@ import { serveWhenFree } from "#lib/http/health-server.ts";
 import { addressesOfNode, HostUsageReader } from "./host-usage.ts";
 import type { OwnPorts } from "./host-usage.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
+import { peerAddresses } from "#network/overlay/compile-overlay.ts";
 import { resources } from "#network/state/objects.ts";
 import type { EndpointSlice, Node, Service } from "#network/state/objects.ts";
 import { ProblemReporter } from "#network/state/problem-reporter.ts";
@@ -178,6 +180,7 @@ class Proxier implements ServiceProxy {
         rereadHosts();
       if ((current ?? old)?.metadata.name === node.name && zoneOf(current) !== zoneOf(old))
         recompile(this.#services.list().map(objectKey));
+      if (closedPortsOf(current).join() !== closedPortsOf(old).join()) this.#reconciler.trigger();
     });
     const synced = [nodes, this.#services, this.#slices].map((informer) => informer.whenSynced());
     Promise.all(synced).then(() => this.#reconciler.trigger(), this.#ready.reject);
@@ -216,7 +219,8 @@ class Proxier implements ServiceProxy {
   #compile({ family, table, flows, applier, quarantine }: FamilyState): () => Promise<void> {
     const { node, nodes, ranges } = this.#options;
     const zone = zoneOf(nodes.get(node.name));
-    const view = { ...nodeForFamily(node, family, ranges.current), zone, avoids: this.#avoided };
+    const closed = closedPorts(node.name, nodes, family);
+    const view = { ...nodeForFamily(node, family, ranges.current), zone, closed, avoids: this.#avoided };
     const change = table.update(this.#changed, this.#source, view, this.#hosts.current);
     for (const each of flows) each.recordChange(change);
     for (const key of this.#changed) quarantine.release(key);
@@ -250,6 +254,13 @@ export function nodeForFamily(
     apiServiceIP: filterByFamily(family, [nthAddressInCidr(node.serviceCidr, 1)])[0],
     addedRanges: filterByFamily(family, addedRanges),
   };
+}
+
+/** The Node is read before any rule is written, so a closed port is never served, not even after a reboot. */
+function closedPorts(name: string, nodes: Informer<Node>, family: IpFamily): ProxyNode["closed"] {
+  const ports = closedPortsOf(nodes.get(name));
+  if (ports.length === 0) return undefined;
+  return { ports, nodeIPs: filterByFamily(family, peerAddresses(nodes.list(), { name })) };
 }
 
 function zoneOf(node: Node | undefined): string | undefined {

@@ -58,7 +58,7 @@ export class ServiceTable {
   }
 
   /**
-   * Recompiles the Services in `keys`. Only three fields of `node` may change between calls. If `zone` or `avoids` (the
+   * Recompiles the Services in `keys`. Only four fields of `node` may change between calls. `closed` affects no Service. If `zone` or `avoids` (the
    * test for endpoints on unreachable nodes) changes, pass the keys of all affected Services. If `addedRanges` (the
    * additional ServiceCIDRs) changes, pass a new `hosts` (the addresses and ports that the hosts use themselves).
    */
