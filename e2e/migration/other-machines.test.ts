@@ -1,5 +1,7 @@
 /** Moves a cluster of two nodes to two other machines, while a client keeps writing to its database. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { exitCodes } from "#lib/base/errors.ts";
 import { skipUnlessSlow, waitFor } from "../harness/harness.ts";
@@ -13,7 +15,7 @@ import type { Shop } from "./source/shop-state.ts";
 import { deployShop } from "./source/shop.ts";
 import { Target } from "./target.ts";
 
-const phases = ["copy", "stop", "sync", "write"] as const;
+const phases = ["copy", "stop", "sync", "write", "compare"] as const;
 
 for (const distribution of ["k3s", "microk8s"] as const)
   describe(
@@ -120,12 +122,13 @@ for (const distribution of ["k3s", "microk8s"] as const)
       for (const phase of phases)
         it(
           `aborts after a kill in the phase ${phase}`,
-          { skip: phase !== "write" && skipUnlessSlow },
+          { skip: phase !== "compare" && skipUnlessSlow },
           async () => {
             using singletons = watchSingletons();
             const volumes = await target.trivet("volumes");
+            const mayHaveWritten = phase === "write" || phase === "compare";
             await target.killIn(phase);
-            if (phase === "write") {
+            if (mayHaveWritten) {
               await target.assertRefuses(["--abort"], /nothing was changed.*--yes/);
               await target.killWhen(["--abort", "--yes"], () => target.state?.aborting !== undefined);
               await target.assertRefuses(["--yes"], /an abort was interrupted/);
@@ -135,7 +138,7 @@ for (const distribution of ["k3s", "microk8s"] as const)
             await assertExtrasRun(source.kubectl);
             assert.deepEqual(await runningExtras(target.kubectl), []);
             singletons.assertNeverRanTwice();
-            if (phase !== "write") return assert.equal(await target.trivet("volumes"), volumes);
+            if (!mayHaveWritten) return assert.equal(await target.trivet("volumes"), volumes);
             assert.match(await target.trivet("volumes"), /shop\/data-postgres-0/);
             assert.doesNotMatch(await target.kubectl.ok(["get", "services", "-A"]), /LoadBalancer/);
             await source.mustRun(target.host, ["rm", `${staticPath}/note`]);
@@ -146,6 +149,13 @@ for (const distribution of ["k3s", "microk8s"] as const)
         using singletons = watchSingletons();
         await using ordering = startOrdering(shop, [source.nodes[0]!.address, target.address]);
         const containers = runningContainers();
+        // No load balancer of the source serves this Service, but Trivet's does.
+        const spec = {
+          type: "LoadBalancer",
+          selector: { app: "web" },
+          ports: [{ port: 8099, targetPort: 8080 }],
+        };
+        await source.apply(manifest("v1 Service", "shop/pending", { spec }));
         await target.killIn("copy");
         await target.assertRefuses([], /nothing was stopped; confirm with --yes/);
         assert.deepEqual(runningContainers(), containers);
@@ -157,7 +167,29 @@ for (const distribution of ["k3s", "microk8s"] as const)
           await target.killIn(phase);
           await target.assertNotOnDisk(shop.password);
         }
-        assert.match(await target.migrate(), /migration is complete[^]*deletes .* volumes/);
+        const differences = await target.differences();
+        assert.ok(
+          differences.includes("port 8099 on the nodes (IPv4): closed -> open"),
+          differences.join("\n"),
+        );
+        if (distribution === "k3s") {
+          assert.equal(differences.length, 1, differences.join("\n"));
+          assert.deepEqual(await Promise.all([8099, 80].map((port) => accepts(target.address, port))), [
+            false,
+            true,
+          ]);
+          await target.kubectl.ok([
+            "patch",
+            "service",
+            "-n",
+            "shop",
+            "pending",
+            "-p",
+            '{"spec": {"type": "NodePort"}}',
+          ]);
+          assert.match(await target.migrate(), /migration is complete[^]*deletes .* volumes/);
+          assert.doesNotMatch(await target.kubectl.ok(["get", "nodes", "-o", "yaml"]), /closed-ports/);
+        } else assert.match(await target.migrate("--accept-differences"), /differences that you accepted/);
 
         await ordering.stop();
         singletons.assertNeverRanTwice();
@@ -166,11 +198,11 @@ for (const distribution of ["k3s", "microk8s"] as const)
         await target.kubectl.ok(["apply", "--server-side", "-f", "-"], JSON.stringify(staticVolume));
         assert.deepEqual(await runningExtras(source.kubectl), []);
         await assertSourceDataUnchanged(shop);
-        assert.match(await target.migrate(), /migration is complete/);
+        assert.match(await target.migrate(), /The migration (is complete|has ended)/);
       });
 
       it("resumes the source after Trivet's nodes are lost", { skip: skipUnlessSlow }, async () => {
-        if (target.state === undefined) await target.migrate("--yes");
+        if (target.state === undefined) await target.migrate("--yes", "--accept-differences");
         const other = await Target.onNewMachine(source);
         await other.assertRefuses(["--yes"], /another migration has stopped the source/);
         for (const host of [target.host, worker]) await source.lab.kill(host);
@@ -181,3 +213,13 @@ for (const distribution of ["k3s", "microk8s"] as const)
       });
     },
   );
+
+function accepts(host: string, port: number): Promise<boolean> {
+  const socket = connect({ host, port, signal: AbortSignal.timeout(3000) });
+  return once(socket, "connect")
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy());
+}

@@ -17,7 +17,7 @@ import type { Shop } from "./source/shop-state.ts";
 import { deployShop } from "./source/shop.ts";
 import { Target } from "./target.ts";
 
-const phases = ["copy", "stop", "sync", "release", "start", "write"] as const;
+const phases = ["copy", "stop", "sync", "release", "start", "write", "compare"] as const;
 const firewallRule = ["INPUT", "-p", "tcp", "--dport", "2323", "-j", "DROP"];
 /** A volume that its CSI driver did not unmount, and the link of `snap alias`. */
 const leftovers = `for layer in 1 2; do mount --mkdir --bind "$0" /var/lib/kubelet/plugins/left-mounted; done
@@ -58,7 +58,7 @@ for (const distribution of ["microk8s", "k3s"] as const)
           using singletons = watchSingletons();
           await target.killIn(phase);
           await target.migrate("--abort", "--yes");
-          if (phase === "write") {
+          if (phase === "write" || phase === "compare") {
             assert.notDeepEqual(readdirSync(join(target.dataDir, "storage")), []);
             await target.trivet("reset", "--yes");
           }
@@ -82,7 +82,16 @@ for (const distribution of ["microk8s", "k3s"] as const)
           }
           if (phase === "sync") await source.mustRun("n1", ["sh", "-ec", leftovers, staticPath]);
         }
-        const output = await target.migrate();
+        if (distribution === "microk8s") {
+          // Without RBAC, every account could do everything.
+          const differences = await target.differences();
+          assert.ok(differences.includes("ServiceAccount shop/reporter, list secrets: allowed -> denied"));
+          assert.deepEqual(
+            differences.filter((each) => !each.startsWith("ServiceAccount")),
+            [],
+          );
+        }
+        const output = await target.migrate(...(distribution === "microk8s" ? ["--accept-differences"] : []));
 
         await ordering.stop();
         singletons.assertNeverRanTwice();
@@ -95,7 +104,14 @@ for (const distribution of ["microk8s", "k3s"] as const)
         await assertExtrasRun(target.kubectl);
         await assertSourceDataUnchanged(shop);
         if (distribution === "microk8s")
-          assert.match(await source.mustRun("n1", ["microk8s", "kubectl", "get", "pods"]), /bare .* Running/);
+          assert.match(
+            await source.mustRun("n1", [
+              "sh",
+              "-c",
+              '"$TRIVET_COMMANDS_PREFIX/bin/microk8s" kubectl get pods',
+            ]),
+            /bare .* Running/,
+          );
         await source.mustRun("n1", ["touch", `${staticPath}/from-the-host`]);
         await target.kubectl.ok(["exec", "bare", "--", "cat", "/notes/from-the-host"]);
 

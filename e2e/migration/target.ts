@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { exitCodes } from "#lib/base/errors.ts";
 import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { readState } from "#migration/run/state.ts";
@@ -45,7 +46,7 @@ export class Target {
       "--ssh-config",
       source.sshConfig,
     ]);
-    await target.trivet("up", "--pod-failover=off");
+    await target.trivet("up", "--pod-failover=off", "--localhost-node-ports");
     return target;
   }
 
@@ -78,6 +79,17 @@ export class Target {
     return result;
   }
 
+  /** Continues the migration, which must end with differences, and returns them. */
+  async differences(): Promise<string[]> {
+    const { stdout } = await this.assertRefuses(
+      ["--yes"],
+      /--accept-differences[^]*--abort/,
+      exitCodes.migrationDiffers,
+    );
+    assert.doesNotMatch(stdout, /is complete/);
+    return stdout.match(/(?<=^ {2})\S.*: .* -> .*/gm) ?? [];
+  }
+
   async start(...flags: string[]): Promise<{ pid: number; isRunning(): boolean; output(): string }> {
     const { lab, env } = this.#source;
     const name = `migrate-${randomUUID()}`;
@@ -100,7 +112,8 @@ export class Target {
       sync: isCopying,
       release: () => true,
       start: () => existsSync(join(this.dataDir, "node.json")),
-      write: () => count("postgres") + count("web") + count("webhook") > 0,
+      write: () => true,
+      compare: () => count("postgres") + count("web") + count("webhook") > 0,
     }[phase];
     await this.killWhen(["--yes"], () => this.state?.phase === phase && hasHadEffect());
     assert.equal(this.state?.phase, phase);

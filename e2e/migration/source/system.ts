@@ -78,7 +78,10 @@ export function traefikRelease(
           "--providers.kubernetesIngress",
           ...(kind === "Deployment" ? ["--providers.kubernetesCRD"] : []),
         ],
-        args: ports.map(({ name, targetPort }) => `--entryPoints.${name}.address=:${targetPort}`),
+        args: [
+          ...ports.map(({ name, targetPort }) => `--entryPoints.${name}.address=:${targetPort}`),
+          "--entryPoints.websecure.http.tls=true",
+        ],
         ports: ports.map(({ port, targetPort }) => ({
           containerPort: targetPort,
           ...(kind === "DaemonSet" && { hostPort: port }),

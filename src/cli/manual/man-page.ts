@@ -12,6 +12,8 @@ export const exitMeanings: Record<keyof typeof exitCodes, string> = {
   unsupported: "This host is not supported.",
   addressChanged: "The node's address has changed, and the node must be restarted.",
   duplicateNode: "Another host is running with this node's identity.",
+  migrationDiffers:
+    "The applications have moved, but Trivet behaves differently from the source of the migration.",
 };
 
 export function manPage(program: Command, version: string): string {

@@ -35,6 +35,14 @@ export function addMigrateCommand(program: Command, context: CommandContext): vo
       "--accept-lost-protections",
       "migrate even if Trivet cannot enforce some of the source's access rules",
     )
+    .option(
+      "--accept-differences",
+      "open all ports and finish, even if Trivet behaves differently from the source",
+    )
+    .option(
+      "--skip-route-checks",
+      "send no HEAD requests to the applications, and do not compare their routes",
+    )
     .option("--keep-existing", "leave an object or image behind if Trivet has another with its name")
     .addOption(
       new Option("--config <file>", 'on the same machine: settings of the new node, as for "up"')

@@ -1,5 +1,5 @@
 /** Implements `trivet migrate`. */
-import { formatProblems, section } from "#migration/plan/report.ts";
+import { formatAttention } from "#migration/plan/report.ts";
 import { abortMigration } from "#migration/run/abort.ts";
 import { migrate, previewMigration } from "#migration/run/migrate.ts";
 import type { MigrationRequest } from "#migration/run/migration.ts";
@@ -33,7 +33,9 @@ export async function migrateCommand(context: CommandContext, flags: MigrateFlag
     isForced: force,
     isVerbose: verbose,
     timeoutMs: timeout * 1000,
-    show: (lines) => context.print(printable(lines)),
+    show(lines) {
+      if (lines.length > 0) context.print(printable(lines));
+    },
     async confirm(question, refusal) {
       if (!yes && !(await promptYesNo(question, `${refusal}; confirm with --yes`))) throw new Error(refusal);
     },
@@ -42,7 +44,7 @@ export async function migrateCommand(context: CommandContext, flags: MigrateFlag
     if (dryRun) return await previewMigration(request);
     const problems = await (abort ? abortMigration(request, addonTeardown) : migrate(request));
     if (problems.length === 0) return;
-    request.show(section("Needs your attention", formatProblems(problems)));
+    request.show(formatAttention(problems));
     process.exitCode = 1;
   } catch (error) {
     // Errors quote paths and messages from the source.

@@ -91,6 +91,7 @@ export const exitCodes = {
   unsupported: 74,
   addressChanged: 75,
   duplicateNode: 76,
+  migrationDiffers: 77,
 } as const;
 
 /** The environment prevents the process from continuing. The message is one line, and says what to do. */

@@ -36,7 +36,11 @@ export function formatPlan(plan: MigrationPlan, isVerbose = false): string[] {
   ].map(sanitize);
 }
 
-export function formatProblems(problems: readonly Problem[]): string[] {
+export function formatAttention(problems: readonly Problem[]): string[] {
+  return section("Needs your attention", formatProblems(problems));
+}
+
+function formatProblems(problems: readonly Problem[]): string[] {
   return problems
     .flatMap(({ cause, objects, remedy }) => [
       `- ${cause}`,

@@ -27,6 +27,7 @@ import { stopPods } from "#ops/reset/stop-pods.ts";
 import type { AddonTeardown } from "#ops/reset/stop-pods.ts";
 import { findNode } from "#ops/service/process-control.ts";
 import { markSuperseded } from "#ops/service/superseded.ts";
+import { setClosedPorts } from "./comparison.ts";
 import {
   clusterIdOf,
   createMigration,
@@ -130,6 +131,7 @@ async function removeObjects(migration: Migration): Promise<boolean> {
     await step(migration, "removing the objects from Trivet", (options) =>
       revertMigration(client, state.sourceId, options),
     );
+    await setClosedPorts(client, []);
     if (state.previousPool !== undefined)
       await writeSetting(client, clusterSettings.loadBalancerPool, state.previousPool || undefined);
   });
@@ -155,7 +157,13 @@ async function resumeSource(migration: Migration): Promise<void> {
     await step(migration, "resuming the source's applications", (options) =>
       resumeWorkloads(source, options),
     );
-    await awaitServing(migration, source);
+    const objects = await awaitServing(migration, source);
+    if (objects.length > 0)
+      migration.problems.push({
+        objects,
+        cause: "These workloads have no Ready pod yet.",
+        remedy: 'Find the reason with "kubectl describe" and "kubectl logs".',
+      });
   });
 }
 
@@ -220,7 +228,10 @@ async function abortWithoutState(request: MigrationRequest): Promise<void> {
     });
     if (hasNode && (await barrierOwner(source)) !== undefined)
       await withTarget(request, (client) =>
-        step(request, "removing the objects from Trivet", (each) => revertMigration(client, sourceId, each)),
+        step(request, "removing the objects from Trivet", async (each) => {
+          await revertMigration(client, sourceId, each);
+          await setClosedPorts(client, []);
+        }),
       );
     await step(request, "resuming the source's applications", (each) => resumeWorkloads(source, each));
   });

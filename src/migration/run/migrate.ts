@@ -7,7 +7,9 @@ import { withSourceClient } from "#migration/objects/source-client.ts";
 import { requireNoOtherMigration } from "#migration/pause/barrier.ts";
 import { detectDistribution } from "#migration/plan/distribution.ts";
 import type { Problem } from "#migration/plan/plan.ts";
+import { formatAttention } from "#migration/plan/report.ts";
 import { findNode } from "#ops/service/process-control.ts";
+import { comparePhase } from "./comparison.ts";
 import {
   clusterIdOf,
   createMigration,
@@ -21,7 +23,7 @@ import type { Migration, MigrationRequest } from "./migration.ts";
 import { copyPhase, reviewPlan, stopPhase, syncPhase, writePhase } from "./phases.ts";
 import { planReplacement, releasePhase, startPhase } from "./same-machine.ts";
 import { runPhases } from "./state-machine.ts";
-import { hasReached, readState, removeWorkFiles } from "./state.ts";
+import { hasReached, readState } from "./state.ts";
 import type { MigrationState } from "./state.ts";
 import { nodesOf } from "./survey.ts";
 
@@ -32,6 +34,7 @@ const phaseFunctions = {
   release: releasePhase,
   start: startPhase,
   write: writePhase,
+  compare: comparePhase,
 };
 
 /** Writes nothing, neither to the clusters nor to this machine. Rejects if the migration could not start. */
@@ -54,11 +57,11 @@ export function migrate(request: MigrationRequest): Promise<Problem[]> {
       if (state.phase === "write") await startPhase(migration);
       await runPhases(migration, phaseFunctions);
     } catch (error) {
+      request.show(formatAttention(migration.problems));
       if (readState(dataDir)?.id === state.id)
         for (const line of describeState(state)) context.progress.line(line);
       throw error;
     }
-    removeWorkFiles(dataDir);
     request.show(["", ...describeState(state)]);
     return migration.problems;
   };
@@ -69,8 +72,11 @@ async function openMigration(request: MigrationRequest): Promise<Migration> {
   const saved = readState(request.dataDir);
   if (saved?.aborting)
     throw new MigrationError('an abort was interrupted: finish it with "trivet migrate --abort"');
-  if (saved === undefined || (saved.phase === "done" && (await isAnotherSource(request, saved))))
+  if (saved === undefined || (hasReached(saved, "compare") && (await isAnotherSource(request, saved)))) {
+    if (saved?.phase === "compare")
+      throw new MigrationError('the previous migration has not ended: run "trivet migrate" without --from');
     return createMigration(request, await initialState(request));
+  }
   const migration = createMigration(request, saved);
   if (hasReached(saved, "release")) migration.state.options.node = saved.options.node;
   return migration;
@@ -118,13 +124,25 @@ async function initialState(request: MigrationRequest): Promise<MigrationState> 
   };
 }
 
-function describeState({ phase, distribution, isSameMachine, uncopiedPaths = [] }: MigrationState): string[] {
+function describeState({
+  phase,
+  distribution,
+  isSameMachine,
+  hasDifferences,
+  uncopiedPaths = [],
+}: MigrationState): string[] {
   if (phase === "done")
     return [
-      "The migration is complete. The source's applications are stopped, and the originals of the copied volumes are unchanged.",
+      `The migration ${hasDifferences ? "has ended, with differences that you accepted" : "is complete"}. The source's applications are stopped, and the originals of the copied volumes are unchanged.`,
       'To go back to the source, run "trivet migrate --abort".',
       "",
       ...removalAdvice(distribution, isSameMachine, uncopiedPaths),
+    ];
+  if (phase === "compare")
+    return [
+      "The applications have moved to Trivet, but the migration has not shown that they behave as before.",
+      'Fix the differences and run "trivet migrate" to compare again, or add --accept-differences.',
+      'To go back to the source, run "trivet migrate --abort".',
     ];
   return [
     `The migration is in the phase "${phase}". The source's applications ${phase === "copy" ? "were not stopped" : "are down"}.`,

@@ -22,11 +22,12 @@ import { installPackages } from "#ops/service/preflight.ts";
 import { setPool } from "#ops/setup/addresses/pool.ts";
 import { prepareHost } from "#ops/setup/start.ts";
 import { formatCount } from "#ops/undo/plan/step.ts";
+import { closeRestrictedPorts, recordSource } from "./comparison.ts";
 import { copyImages } from "./images.ts";
 import { MigrationError, planInputsOf, step, withSource, withTarget } from "./migration.ts";
 import type { Migration } from "./migration.ts";
 import { loadSnapshot, saveSnapshot } from "./sealed-snapshot.ts";
-import { awaitServing, servingWorkloads } from "./serving.ts";
+import { servingWorkloads } from "./serving.ts";
 import { migrationPaths, saveState } from "./state.ts";
 import { formatIrreversible, formatSurvey, surveyClusters } from "./survey.ts";
 import type { Survey } from "./survey.ts";
@@ -48,7 +49,7 @@ export async function reviewPlan(migration: Migration): Promise<Survey> {
 
 export async function copyPhase(migration: Migration): Promise<void> {
   const { state, context, dataDir } = migration;
-  const survey = await reviewPlan(migration);
+  let survey = await reviewPlan(migration);
   const startedMs = performance.now();
   await copyWhileRunning(migration, survey);
   if (state.isSameMachine) await prepareHost(context, dataDir);
@@ -60,11 +61,11 @@ export async function copyPhase(migration: Migration): Promise<void> {
     `Stop all applications on the source now, and ${action}?`,
     "the first copy is complete, and nothing was stopped",
   );
-  if (performance.now() - startedMs > staleAfterMs)
-    await copyWhileRunning(
-      migration,
-      requireFeasible(await surveyClusters(migration, await withSource(migration, readCluster))),
-    );
+  if (performance.now() - startedMs > staleAfterMs) {
+    survey = requireFeasible(await surveyClusters(migration, await withSource(migration, readCluster)));
+    await copyWhileRunning(migration, survey);
+  }
+  await recordSource(migration, survey.probes, survey.server);
   // An earlier migration may have been killed before it removed its snapshot.
   removeDurably(migrationPaths(dataDir).snapshot);
 }
@@ -117,12 +118,12 @@ export async function writePhase(migration: Migration): Promise<void> {
         target: await readCluster(client),
       });
       requireNoConflicts(plan);
+      await closeRestrictedPorts(migration, client);
       await configureTarget(migration, client, plan, options.onProgress);
       problems.push(...(await writeStage(client, plan, "configuration", options)));
       problems.push(...(await writeStage(client, plan, "workloads", options)));
       return formatCount(plan.copies.length, "object");
     });
-    await awaitServing(migration, client);
   });
 }
 

@@ -18,6 +18,7 @@ import { readSettingsInput } from "#ops/setup/settings-input.ts";
 import { setUpNode } from "#ops/setup/up.ts";
 import type { SetupOutcome } from "#ops/setup/up.ts";
 import { installMicrok8sCommand } from "#release/tools/microk8s-command.ts";
+import { requireAbleToClosePorts } from "./comparison.ts";
 import { importImages } from "./images.ts";
 import { MigrationError, step } from "./migration.ts";
 import type { Migration, MigrationRequest } from "./migration.ts";
@@ -54,6 +55,7 @@ export async function checkThisMachine(migration: Migration, plan: MigrationPlan
     );
   await requireReleasable(installation);
   requireSeparate(migration, [...installation.directories, ...plan.volumes.map(({ path }) => path)]);
+  requireAbleToClosePorts(migration, readSettings(dataDir, state.options.config).all["service-proxy"]);
   requireCgroups();
   requireDisk(dataDir);
   await sealingKeysOf(migration);

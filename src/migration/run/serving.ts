@@ -15,29 +15,24 @@ export function servingWorkloads({ copies }: MigrationPlan): string[] {
   return copies.flatMap(({ past }) => (hasReadyPod(past) ? idOf(past) : []));
 }
 
-/** Adds a problem for the workloads that have no Ready pod in time. */
-export function awaitServing(migration: Migration, cluster: Client): Promise<void> {
+/** Returns the workloads that have no Ready pod in time. */
+export async function awaitServing(migration: Migration, cluster: Client): Promise<ObjectName[]> {
   const expected = new Set(migration.state.serving);
-  return step(migration, "waiting until the applications are Ready", async (options) => {
-    let objects: ObjectName[] = [];
+  let down: ObjectName[] = [];
+  await step(migration, "waiting until the applications are Ready", async (options) => {
     const obstacle = await retryUntilTimeout(options, async () => {
       const lists = await Promise.all(
         [deployments, statefulSets, daemonSets].map((each) => cluster.list(each)),
       );
-      objects = lists
+      down = lists
         .flatMap(({ items }) => items)
         .filter((each) => expected.has(idOf(each)) && isDown(each))
         .map(objectNameOf);
-      return objects.length === 0 ? undefined : summarize(objects);
+      return down.length === 0 ? undefined : summarize(down);
     });
-    if (obstacle === undefined) return "Ready";
-    migration.problems.push({
-      objects,
-      cause: "These workloads have no Ready pod yet.",
-      remedy: 'Find the reason with "kubectl describe" and "kubectl logs".',
-    });
-    return "timed out";
+    return obstacle === undefined ? "Ready" : "timed out";
   });
+  return down;
 }
 
 function isDown(workload: KubeObject): boolean {

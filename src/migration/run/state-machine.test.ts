@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { runAbort, runPhases } from "./state-machine.ts";
-import type { PhaseFunctions } from "./state-machine.ts";
 import { migrationPaths, phases, readState, saveState } from "./state.ts";
 import type { Phase } from "./state.ts";
 
@@ -40,7 +39,7 @@ function migrationIn(phase: Phase) {
       record(failing, (step) =>
         runPhases(
           load(),
-          Object.fromEntries(working.map((name) => [name, step(name)])) as PhaseFunctions<unknown>,
+          Object.fromEntries(working.map((name) => [name, step(name)])) as Record<Phase, () => Promise<void>>,
         ),
       ),
     abort: (failing?: string, isReachable = true) =>
@@ -71,6 +70,7 @@ test("an abort asks only if Trivet may have newer data, and resumes only a sourc
     ["stop", "stopTarget resumeSource cleanUp"],
     ["start", "stopTarget resumeSource cleanUp"],
     ["write", "confirm stopTarget resumeSource cleanUp"],
+    ["compare", "confirm stopTarget resumeSource cleanUp"],
     ["done", "confirm stopTarget resumeSource cleanUp"],
   ] as const) {
     using migration = migrationIn(phase);

@@ -4,9 +4,10 @@ import { join } from "node:path";
 import * as v from "valibot";
 import { parseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
+import { observationSchema } from "#migration/compare/probes.ts";
 
 /** The phases run in this order, and can be repeated. `release` and `start` do nothing in a move to other machines. */
-export const phases = ["copy", "stop", "sync", "release", "start", "write", "done"] as const;
+export const phases = ["copy", "stop", "sync", "release", "start", "write", "compare", "done"] as const;
 export type Phase = (typeof phases)[number];
 
 const text = v.optional(v.string());
@@ -23,6 +24,8 @@ const optionsSchema = v.object({
   volumeParameter: pairs,
   acceptLostProtections: v.optional(v.boolean()),
   keepExisting: v.optional(v.boolean()),
+  acceptDifferences: v.optional(v.boolean()),
+  skipRouteChecks: v.optional(v.boolean()),
 });
 
 const volumeSchema = v.object({
@@ -63,6 +66,10 @@ const stateSchema = v.object({
   images: v.array(imageSchema),
   /** The workloads that had a Ready pod before the source was stopped. */
   serving: v.array(v.string()),
+  /** How the source behaved just before it was stopped. */
+  observations: v.optional(v.array(observationSchema)),
+  /** The result of the last comparison. */
+  hasDifferences: v.optional(v.boolean()),
   /** The paths on the source's nodes whose data has no copy. */
   uncopiedPaths: v.optional(v.array(v.string())),
   /** Trivet's load balancer pool before the migration extended it. */

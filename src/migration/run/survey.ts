@@ -2,8 +2,11 @@
 import { formatVolumeSize, volumeSize } from "#storage/local/plan/placement.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import type { Node } from "#control-plane/controllers/kubernetes.ts";
+import { readIdentity } from "#cluster/state/identity.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { errorMessage, FatalError, toError } from "#lib/base/errors.ts";
+import { planProbes } from "#migration/compare/probes.ts";
+import type { Probe } from "#migration/compare/probes.ts";
 import { freeSpaceAt, isVacant, measureBytes } from "#migration/data/directories.ts";
 import type { ImageTransfer } from "#migration/data/image-plan.ts";
 import { k3sRegistriesFile } from "#migration/hosts/distributions.ts";
@@ -18,6 +21,7 @@ import { formatPlan, section, summarize } from "#migration/plan/report.ts";
 import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
 import { copyDataAnnotation, isWithin } from "#migration/plan/volumes.ts";
 import { fullImageName } from "#node/kubelet/plan/image-policy.ts";
+import { requireAbleToClosePorts } from "./comparison.ts";
 import { surveyImages } from "./images.ts";
 import { MigrationError, planInputsOf, withTarget } from "./migration.ts";
 import type { Migration } from "./migration.ts";
@@ -30,6 +34,9 @@ export interface Survey {
   plan: MigrationPlan;
   hosts: Hosts;
   images: ImageTransfer[];
+  /** The source's node from which settings and behavior are read. */
+  server: Host | undefined;
+  probes: Probe[];
   /** Describes the distribution's settings that the new node gets. */
   imported: string[];
   /** What prevents the migration, apart from the plan's conflicts. */
@@ -39,6 +46,7 @@ export interface Survey {
 export async function surveyClusters(migration: Migration, source: ClusterSnapshot): Promise<Survey> {
   const { state } = migration;
   const target = state.isSameMachine ? undefined : await withTarget(migration, readCluster);
+  if (target) requireAbleToClosePorts(migration, readIdentity(migration.dataDir)?.settings.serviceProxy);
   const hosts: Hosts = {
     source: (name) => hostIn(migration, source, name),
     target: (name) => (target ? hostIn(migration, target, name) : { name }),
@@ -81,7 +89,11 @@ export async function surveyClusters(migration: Migration, source: ClusterSnapsh
   const images = (await surveyImages(migration, source, plan, sourceHosts).catch(block)) ?? [];
   if (state.isSameMachine) await checkThisMachine(migration, plan).catch(block);
   else if (state.distribution === "k3s" && sourceHosts[0]) await reportRegistries(plan, sourceHosts[0]);
-  return { plan, hosts, images, imported: describeImported(state), blockers };
+  const probes = planProbes(source, plan, {
+    isSameMachine: state.isSameMachine,
+    checksRoutes: !state.options.skipRouteChecks,
+  });
+  return { plan, hosts, images, server, probes, imported: describeImported(state), blockers };
 }
 
 /** The exceptions to the rule that the source's data stays as it is. */
@@ -97,7 +109,10 @@ export function formatIrreversible(isSameMachine: boolean): string[] {
   ]);
 }
 
-export function formatSurvey({ plan, images, imported, blockers }: Survey, isVerbose: boolean): string[] {
+export function formatSurvey(
+  { plan, images, probes, imported, blockers }: Survey,
+  isVerbose: boolean,
+): string[] {
   const sizes = new Map(plan.images.map(({ image, sizeBytes }) => [fullImageName(image), sizeBytes]));
   const imageBytes = images.reduce((sum, { name }) => sum + (sizes.get(name) ?? 0), 0);
   return [
@@ -109,6 +124,9 @@ export function formatSurvey({ plan, images, imported, blockers }: Survey, isVer
         ({ name, node, isSourceOnly }) => `${name} from ${node}${isSourceOnly ? "" : " (saves a pull)"}`,
       ),
     ),
+    ...section("HEAD requests that compare the two clusters (--skip-route-checks turns them off)", [
+      ...new Set(probes.flatMap((each) => (each.kind === "route" ? each.url : []))),
+    ]),
     ...section(
       "Must be fixed first",
       blockers.map(({ message }) => `- ${message}`),
