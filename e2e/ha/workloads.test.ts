@@ -129,9 +129,11 @@ describe("workloads on three nodes", { skip }, () => {
         },
       );
     }
+    // As upstream, the condition ReplicaFailure keeps its first cause, which can be the missing default ServiceAccount.
     await waitFor("each Deployment to exceed its quota", async () => {
-      const messages = await lab.kubectl.ok(["get", "deployments", "-A", "-o", "jsonpath={..message}"]);
-      return messages.match(/exceeded quota/g)?.length === names.length || undefined;
+      const events = await lab.kubectl.ok(["get", "events", "-A", "--field-selector=reason=FailedCreate"]);
+      assert.deepEqual([...new Set(events.match(/^\S+(?=.*exceeded quota)/gm))], names, events);
+      return true;
     });
     const where = await lab.kubectl.ok([
       "get",

@@ -44,6 +44,7 @@ export function admissionPlugins(options: {
   client: WebhookClient;
   logger: Logger;
   metrics: Metrics;
+  hasControllers: boolean;
   extra: readonly AdmissionPlugin[];
 }): AdmissionPlugin[] {
   const { registry, hub, random, authorizer } = options;

@@ -9,9 +9,14 @@ import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts
 const path = "/api/v1/namespaces/default";
 
 /** Starts a server without a quota controller. `count` writes the initial quota status in its place. */
-async function start(t: TestContext, resource: string, limits: Record<string, string>) {
+async function start(
+  t: TestContext,
+  resource: string,
+  limits: Record<string, string>,
+  hasControllers = false,
+) {
   const clock = new SimulatedClock();
-  const api = testServer({ clock, bootstrap: false });
+  const api = testServer({ clock, bootstrap: false, hasControllers });
   t.after(() => api.close());
   const send = jsonClient(api);
   await send("POST", "/api/v1/namespaces", { metadata: { name: "default" } });
@@ -62,8 +67,10 @@ test("concurrent identical updates are charged once", async (t) => {
 });
 
 test("a write right after a quota's creation waits for its initial status, up to a timeout", async (t) => {
-  const counted = await start(t, "configmaps", { a: "0" });
+  const counted = await start(t, "configmaps", { a: "0" }, true);
   const rejected = counted.create("c");
+  await setImmediate();
+  await counted.clock.runUntil(20_000, () => 0);
   await setImmediate();
   await counted.count();
   assert.equal((await rejected).status, 403);

@@ -21,16 +21,16 @@ import type { Charge } from "./quota-writer.ts";
 
 type Amounts = Record<string, string>;
 
-/** Measured from the quota's creationTimestamp, which is truncated to whole seconds. */
-const initialStatusTimeoutMs = 3000;
-
 export function resourceQuota(options: {
   registry: ResourceRegistry;
   backend: Backend;
   hub: WatchHub;
   clock: Clock;
+  hasControllers: boolean;
 }): AdmissionPlugin {
   const { registry, backend, hub, clock } = options;
+  // A slow disk or an election delays the quota controller. An external one may not exist, so it gets less time.
+  const statusTimeoutMs = options.hasControllers ? 30_000 : 3000;
   const quotaWriter = new QuotaWriter(backend, hub);
   return {
     name: "ResourceQuota",
@@ -45,7 +45,7 @@ export function resourceQuota(options: {
         pod: (...key) => cachedObject(registry, "", "pods", ...key),
       });
       if (!changesUsage(evaluator, request, object)) return;
-      if (!request.dryRun) await waitForInitialStatus(cache, namespace, evaluator, clock);
+      if (!request.dryRun) await waitForInitialStatus(cache, namespace, evaluator, clock, statusTimeoutMs);
       const charge = (): Charge[] => chargesOf(cache, evaluator, request, object);
       if (charge().length === 0) return;
       request.writer = { transact: (transaction) => quotaWriter.transact(namespace, transaction, charge) };
@@ -62,21 +62,25 @@ function changesUsage(
   return old !== undefined && evaluator.countsChange?.(subresource, object, old) === true;
 }
 
-/** Waits for new quotas to get a status, because a quota is not enforced until the controller has computed it. */
+/**
+ * Waits for new quotas to get a status, because a quota is not enforced until the controller has computed it. A quota
+ * is new for `timeoutMs` after its creationTimestamp, which is truncated to whole seconds.
+ */
 async function waitForInitialStatus(
   cache: ResourceCache,
   namespace: string,
   evaluator: QuotaEvaluator,
   clock: Clock,
+  timeoutMs: number,
 ): Promise<void> {
   const isStatusPending = ({ metadata, spec, status }: Quota): boolean =>
     status?.hard === undefined &&
     Object.keys(spec?.hard ?? {}).some((name) => evaluator.matches(name)) &&
-    clock.nowMs() - Date.parse(metadata.creationTimestamp ?? "") < initialStatusTimeoutMs;
+    clock.nowMs() - Date.parse(metadata.creationTimestamp ?? "") < timeoutMs;
   const allHaveStatus = (): boolean => !cache.list(namespace).some((each) => isStatusPending(each.decode()));
   if (allHaveStatus()) return;
   const { promise, resolve } = Promise.withResolvers<void>();
-  const timer = clock.setTimer(initialStatusTimeoutMs, resolve);
+  const timer = clock.setTimer(timeoutMs, resolve);
   const unsubscribe = cache.subscribe(() => {
     if (allHaveStatus()) resolve();
   });

@@ -67,6 +67,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     client: webhooks,
     logger,
     metrics: admissionMeter.ofPlugins,
+    hasControllers: options.hasControllers ?? false,
     extra: options.extraAdmission ?? [],
   });
   const core: ApiCore = {

@@ -81,6 +81,8 @@ export interface ApiServerOptions {
   maxInFlight?: { reading: number; writing: number };
   /** Whether FlowSchemas are enforced, unless the cluster's settings override it. Default: true. */
   enforcesFlowControl?: boolean;
+  /** Whether Trivet runs the cluster's controllers, so that admission can count on them. Default: false. */
+  hasControllers?: boolean;
   /** Returns additional metrics for `/metrics`, such as the datastore's, in the Prometheus text format. */
   extraMetrics?: () => Promise<string>;
   /** Whether to create the system namespaces, roles, priority classes and the `kubernetes` Service. Default: true. */

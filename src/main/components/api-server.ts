@@ -160,6 +160,7 @@ function nodeOptions(
     // API Priority and Fairness is always on with `--components api`. Otherwise it follows a cluster setting, which is
     // on by default only in new clusters.
     enforcesFlowControl: node.apiOnly,
+    hasControllers: !node.apiOnly,
     advertise: { address: identity.address, port: node.apiPort },
     // Lets calls to webhooks and aggregated APIs avoid endpoints on unreachable nodes.
     machines: node.machines,
