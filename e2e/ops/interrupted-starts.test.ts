@@ -49,7 +49,11 @@ describe("interrupted starts", { skip: missingContainers }, () => {
   after(() => cleanup.disposeAsync());
 
   /** Starts a shim as containerd would, but without registering it with containerd. */
-  function startShim(address: string, namespace: string, id = randomBytes(32).toString("hex")): number {
+  function startShim(
+    address: string,
+    namespace: string,
+    id = randomBytes(32).toString("hex"),
+  ): Promise<number> {
     const cwd = mkdtempSync(join(dir, "bundle-"));
     writeFileSync(join(cwd, "config.json"), "{}");
     execFileSync("mkfifo", ["log"], { cwd });
@@ -58,7 +62,8 @@ describe("interrupted starts", { skip: missingContainers }, () => {
       cwd,
       env: { ...process.env, TTRPC_ADDRESS: `${address}.ttrpc` },
     });
-    return findShims(address).find((pid) => commandLineOf(pid).includes(id)) ?? assert.fail("no shim");
+    // "start" returns during the daemon's execve(2), when /proc does not show its command line yet.
+    return waitFor("the shim", () => findShims(address).find((pid) => commandLineOf(pid).includes(id)));
   }
 
   async function runSandbox(name: string) {
@@ -79,11 +84,11 @@ describe("interrupted starts", { skip: missingContainers }, () => {
       await must("ctr", ctr("containers", "create", demoImageName, id));
     const staying = [
       ...findShims(socket),
-      startShim(socket, "k8s.io", "starting"),
-      startShim(socket, "moby"),
-      startShim(join(dir, "other.sock"), "k8s.io"),
+      await startShim(socket, "k8s.io", "starting"),
+      await startShim(socket, "moby"),
+      await startShim(join(dir, "other.sock"), "k8s.io"),
     ];
-    const stray = startShim(socket, "k8s.io", "given-up");
+    const stray = await startShim(socket, "k8s.io", "given-up");
     const bundles = bundlesIn(join(dir, "containerd"), "state");
     const kept = [...readdirSync(bundles), "starting"].toSorted();
     for (const id of ["starting", "given-up", ".half-removed"])
