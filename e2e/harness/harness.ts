@@ -78,7 +78,8 @@ export class Kubectl {
 
   async run(args: string[], input?: string, timeoutMs = 240_000): Promise<Outcome> {
     return run(kubectlPath(), [...this.#flags, ...args], {
-      env: { KUBECONFIG: this.kubeconfig },
+      // Go's garbage collection takes a fifth of the CPU time of a short command.
+      env: { KUBECONFIG: this.kubeconfig, GOGC: "800" },
       timeoutMs,
       ...(input === undefined ? {} : { input }),
     });

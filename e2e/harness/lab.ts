@@ -1,5 +1,5 @@
 /**
- * Drives a lab for end-to-end tests, through the `trivet lab` CLI only. A lab is a multi-node cluster on one machine,
+ * Drives a lab for end-to-end tests, through the `trivet lab` CLI. A lab is a multi-node cluster on one machine,
  * in which each node runs in its own Linux namespaces.
  */
 import { cpSync, existsSync, readFileSync, readdirSync, rmSync } from "node:fs";
@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import assert from "node:assert/strict";
 import { joinHostPort } from "#lib/base/host-port.ts";
+import { openLab } from "#lab/lab.ts";
 import type { StatusReport } from "#ops/inspect/status-report.ts";
 import { Kubectl, launcher, must, run, waitFor } from "./harness.ts";
 
@@ -108,8 +109,10 @@ export class TestLab {
     return run("script", ["-qec", command, "/dev/null"], { timeoutMs: 180_000, input });
   }
 
+  /** Tests poll this, so it enters the node without starting `trivet lab exec`, which would add a third to its cost. */
   async status(node: string): Promise<StatusReport> {
-    const { stdout, stderr } = await this.exec(node, "status", "--format", "json");
+    const argv = [launcher, "status", "--format", "json"];
+    const { stdout, stderr } = await (await openLab()).run(node, argv, { timeoutMs: 180_000 });
     if (stdout === "") throw new Error(`${node} has no status: ${stderr}`);
     return JSON.parse(stdout) as StatusReport;
   }
