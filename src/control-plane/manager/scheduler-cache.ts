@@ -36,6 +36,7 @@ import {
 import { priorityOf } from "#control-plane/scheduler/types.ts";
 import type { CsiNode, Node, NodeInfo, Pod, Snapshot } from "#control-plane/scheduler/types.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
+import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 
 export const csiNodes: Resource<CsiNode> = {
   group: "storage.k8s.io",
@@ -172,7 +173,7 @@ export class SchedulerCache {
       volume: (name) => view.get(persistentVolumes, undefined, name),
       volumesOfClass: (className) =>
         view.list(persistentVolumes).filter((each) => storageClassOf(each) === className),
-      storageClass: (name) => view.get(storageClasses, undefined, name),
+      storageClass: (name) => effectiveClass(view.get(storageClasses, undefined, name)),
       csiNode: (name) => view.get(csiNodes, undefined, name),
       csiDriver: (name) => view.get(csiDrivers, undefined, name),
       attachedVolumes: (nodeName) =>

@@ -14,9 +14,9 @@ import {
 import type { StorageClass } from "#control-plane/controllers/kubernetes.ts";
 import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts";
 import { callNode, takeInventory } from "#storage/local/inventory.ts";
-import { driverName } from "#storage/local/plan/calls.ts";
 import { handleOf } from "#storage/local/plan/objects.ts";
 import { parsePlacement } from "#storage/local/plan/placement.ts";
+import { localClasses } from "#kube/kinds/storage/provisioning.ts";
 import type { RestoreView } from "./plan/restore-plan.ts";
 import { localParametersOf } from "./plan/restored-objects.ts";
 import type { ClusterObjects } from "./plan/selection.ts";
@@ -32,9 +32,7 @@ export async function readClusterObjects(client: Client): Promise<ClusterObjects
 
 export async function readRestoreView(client: Client): Promise<RestoreView> {
   const objects = await readClusterObjects(client);
-  const classes = (await listIfServed<StorageClass>(client, storageClasses)).filter(
-    ({ provisioner }) => provisioner === driverName,
-  );
+  const classes = localClasses(await listIfServed<StorageClass>(client, storageClasses));
   const { entries } = await takeInventory(client);
   const dataStates = objects.volumes.flatMap((volume) => {
     const { node, id } = handleOf(volume) ?? {};

@@ -23,7 +23,8 @@ import { isNodeReady } from "#control-plane/controllers/nodes/node-conditions.ts
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isReplicated } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
-import { callsPath, driverName, formatHandle, isVolumeId, validateCallResponse } from "./plan/calls.ts";
+import { localClasses } from "#kube/kinds/storage/provisioning.ts";
+import { callsPath, formatHandle, isVolumeId, validateCallResponse } from "./plan/calls.ts";
 import type { CallName, ResultOf, Handle, Inventory, RequestOf, StoredVolume } from "./plan/calls.ts";
 import { volumeNameOf } from "./plan/new-volume.ts";
 import { handleOf, isDeleted, selectedNodeAnnotation } from "./plan/objects.ts";
@@ -75,9 +76,8 @@ const cached = { resourceVersion: "0" };
 
 export async function usesLocalStorage(client: Client): Promise<boolean> {
   return (
-    (await listIfServed<StorageClass>(client, storageClasses, cached)).some(
-      ({ provisioner }) => provisioner === driverName,
-    ) || (await listIfServed<PersistentVolume>(client, persistentVolumes, cached)).some(handleOf)
+    localClasses(await listIfServed<StorageClass>(client, storageClasses, cached)).length > 0 ||
+    (await listIfServed<PersistentVolume>(client, persistentVolumes, cached)).some(handleOf)
   );
 }
 

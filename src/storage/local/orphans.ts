@@ -20,6 +20,7 @@ import { isDefaultStorageClass } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isReplicated, primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { ignoreReasons } from "#ops/undo/object-client.ts";
+import { localClasses } from "#kube/kinds/storage/provisioning.ts";
 import { callNodeUntilDone, findEntry, takeInventory } from "./inventory.ts";
 import type { VolumeEntry } from "./inventory.ts";
 import { driverName, formatHandle } from "./plan/calls.ts";
@@ -234,9 +235,7 @@ async function freeName(client: Client, resource: Resource, { node, id }: Orphan
 
 /** A PVC needs a class in order to be expanded. */
 async function localClassName(client: Client): Promise<string> {
-  const classes = (await client.list<StorageClass>(storageClasses)).items.filter(
-    ({ provisioner }) => provisioner === driverName,
-  );
+  const classes = localClasses((await client.list<StorageClass>(storageClasses)).items);
   return (classes.find(isDefaultStorageClass) ?? classes[0])?.metadata.name ?? "";
 }
 

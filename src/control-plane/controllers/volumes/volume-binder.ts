@@ -6,6 +6,7 @@
  */
 import { commandToProvide } from "#kube/contracts/compatibility-classes.ts";
 import { defaultStorageClass, specifiesStorageClass, storageClassOf } from "#kube/kinds/default-class.ts";
+import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import {
   find,
   keyOf,
@@ -65,7 +66,7 @@ function* planKey(view: View, key: string, nowMs: number): Plan {
 
 function* syncUnboundClaim(view: View, claim: PersistentVolumeClaim, nowMs: number): Plan {
   const className = storageClassOf(claim);
-  const storageClass = view.get(storageClasses, undefined, className);
+  const storageClass = effectiveClass(view.get(storageClasses, undefined, className));
   const isDelayed = storageClass?.volumeBindingMode === "WaitForFirstConsumer";
   const volume = matchVolume(claim, view.list(persistentVolumes), isDelayed);
   if (volume !== undefined) {

@@ -4,6 +4,20 @@ import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
 import { quantityValue } from "../quantity.ts";
 
 export const localProvisioner = "local.trivet.dev";
+/** "true" makes Trivet provision a class in place of its own provisioner. That field and the parameters are immutable. */
+export const adoptedClassAnnotation = `${localProvisioner}/adopted`;
+
+/** Returns an adopted class as a local one with the default parameters. Never write the result back. */
+export function effectiveClass<T extends StorageClass | undefined>(storageClass: T): T {
+  return storageClass?.metadata?.annotations?.[adoptedClassAnnotation] === "true"
+    ? { ...storageClass, provisioner: localProvisioner, parameters: {} }
+    : storageClass;
+}
+
+/** Returns the classes whose volumes Trivet provisions, as `effectiveClass` does. */
+export function localClasses<T extends StorageClass>(classes: readonly T[]): T[] {
+  return classes.map(effectiveClass).filter(({ provisioner }) => provisioner === localProvisioner);
+}
 
 export function requestedBytes({ spec }: Pick<PersistentVolumeClaim, "spec">): number {
   return quantityValue(spec?.resources?.requests?.["storage"] ?? "0");

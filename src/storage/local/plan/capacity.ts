@@ -3,7 +3,7 @@
  * returns a node's free capacity. A node is queried after events that can change its capacity, and is polled only while
  * a pending PVC does not fit on it.
  */
-import { requestedBytes } from "#kube/kinds/storage/provisioning.ts";
+import { localClasses, requestedBytes } from "#kube/kinds/storage/provisioning.ts";
 import { isAddonEnabled, isAddonsConfigChange } from "#control-plane/controllers/addons.ts";
 import {
   create,
@@ -49,7 +49,7 @@ export const capacityController: Controller = {
   eventSource: driverName,
   triggers: [
     on(configMaps, allNodes, isAddonsConfigChange),
-    on(storageClasses, (each, view) => (each.provisioner === driverName ? allNodes(each, view) : [])),
+    on(storageClasses, allNodes),
     on(nodes, self, nodeChanged),
     on(
       persistentVolumes,
@@ -77,9 +77,7 @@ export const capacityController: Controller = {
     const node = view.get(nodes, undefined, name);
     // The garbage collector deletes the capacities of a deleted node.
     if (node === undefined) return;
-    const classes = isAddonEnabled(view, "storage")
-      ? view.list(storageClasses).filter(({ provisioner }) => provisioner === driverName)
-      : [];
+    const classes = isAddonEnabled(view, "storage") ? localClasses(view.list(storageClasses)) : [];
     const published = capacitiesOf(view, node);
     for (const each of published)
       if (!classes.some((candidate) => keyOf(candidate) === each.storageClassName))

@@ -14,6 +14,7 @@ import type {
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
+import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import { driverName, parseHandle } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 
@@ -36,7 +37,7 @@ export function handleOf(volume: PersistentVolume | undefined): Handle | undefin
 
 /** Returns undefined if the PVC's class has another provisioner. */
 export function localClassOf(view: View, claim: PersistentVolumeClaim): StorageClass | undefined {
-  const storageClass = view.get(storageClasses, undefined, storageClassOf(claim));
+  const storageClass = effectiveClass(view.get(storageClasses, undefined, storageClassOf(claim)));
   return storageClass?.provisioner === driverName ? storageClass : undefined;
 }
 

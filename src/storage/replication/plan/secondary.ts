@@ -10,6 +10,7 @@ import type { CopyTemplate, Placement } from "#storage/local/plan/calls.ts";
 import { callNode } from "#storage/local/plan/nodes.ts";
 import type { Outcome } from "#storage/local/plan/nodes.ts";
 import { parsePlacement } from "#storage/local/plan/placement.ts";
+import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import { candidateNodes, describeNoNode, keepsFailing, nodesOfSibling } from "./candidates.ts";
 import type { VolumeContext } from "./context.ts";
 import { replicatedVolumes } from "./resources.ts";
@@ -105,7 +106,7 @@ function* createCopy(context: VolumeContext, node: string, template: CopyTemplat
   // The node is listed first, so that an interrupted attempt leaves no copy behind for good.
   if (!status.nodes.includes(node)) yield* context.update({ nodes: [...status.nodes, node] });
   const placement = copyPlacementOf(
-    view.get(storageClasses, undefined, context.volume.spec.storageClassName),
+    effectiveClass(view.get(storageClasses, undefined, context.volume.spec.storageClassName)),
   );
   return yield* callNode(view, node, "createCopy", { id, template, placement });
 }
