@@ -19,6 +19,7 @@ import type { Network } from "#network/manager/start.ts";
 import type { NodeApi } from "./components/api-server.ts";
 import type { ControlPlaneContext, NodeContext } from "./components/context.ts";
 import { isAlwaysReserved, isInNodePortRange, isReservedPort } from "./components/own-ports.ts";
+import { readNodeSettings } from "#cluster/state/node-settings.ts";
 
 interface AddonParts {
   /** Runs on each control-plane node while the add-on is enabled. */
@@ -107,6 +108,7 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
         clientCertificates: () => clusterTls(currentPki.pki, "apiClient"),
         onCertificatesChange: (install) => currentPki.onChange(install),
         verifyNode,
+        trustsLoopback: readNodeSettings(dataDir)["localhost-registry-push"],
         client,
         clock: systemClock,
         logger,

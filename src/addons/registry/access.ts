@@ -1,7 +1,4 @@
-/**
- * Authenticates clients of the built-in image registry. The source address is never trusted: pods and local users need
- * credentials too.
- */
+/** Authenticates clients of the built-in image registry by their credentials. */
 import { hash, timingSafeEqual } from "node:crypto";
 import type { RegistryUser } from "#kube/contracts/registry.ts";
 import { nodeNameOf } from "#kube/contracts/node-identity.ts";

@@ -20,7 +20,7 @@ import type { ImageStore } from "./store.ts";
 
 export interface AuthProxyOptions extends Pick<
   RegistryContext,
-  "serverCertificates" | "onCertificatesChange" | "verifyNode"
+  "serverCertificates" | "onCertificatesChange" | "verifyNode" | "trustsLoopback"
 > {
   address: string;
   accounts: Accounts;
@@ -74,7 +74,10 @@ async function handle(
   const subject = socket.authorized ? socket.getPeerCertificate().subject : undefined;
   const node = nodeNameIn(subject);
   if (node !== undefined) await options.verifyNode?.(node, socket);
-  const caller = authenticate({ authorization: headers.authorization, subject }, options.accounts);
+  const isTrusted = options.trustsLoopback && /^(127\.|::1$)/.test(socket.remoteAddress ?? "");
+  const caller =
+    authenticate({ authorization: headers.authorization, subject }, options.accounts) ??
+    (isTrusted ? "push" : undefined);
   if (caller === undefined)
     throw new StatusError("Unauthorized", "authentication required: see 'trivet registry credentials'");
   connectionGuard.release(socket);

@@ -20,6 +20,8 @@ export interface RegistryContext {
   onCertificatesChange: (install: () => void) => () => void;
   /** Rejects if the certificate of the named node is revoked. */
   verifyNode?: ((name: string, socket: TLSSocket) => Promise<void>) | undefined;
+  /** Whether a client with a loopback address may push without credentials. */
+  trustsLoopback?: boolean | undefined;
   client: Client;
   clock: Clock;
   logger: Logger;

@@ -14,6 +14,8 @@ import { openRelay } from "./relay.ts";
 export interface NodeAccessOptions {
   /** Returns the addresses of the registry servers in order of preference, or none if the registry is disabled. */
   addresses: () => readonly string[];
+  /** This node's address, if its server accepts pushes from localhost without a login. */
+  openAddress: string | undefined;
   hostsDir: string;
   /** The directory with the CA and the kubelet's certificate, which containerd reads for each pull. */
   pkiDir: string;
@@ -31,10 +33,15 @@ export function startNodeAccess(options: NodeAccessOptions): NodeAccess {
   const name = "configuring containerd for the registry";
   // On a node without a network, the registry itself listens on loopback. The relay must never connect to itself.
   const relayTargets = () => options.addresses().filter((each) => !/^(127|0)\./.test(each));
+  const { openAddress: address, pkiDir } = options;
+  const open =
+    address === undefined
+      ? undefined
+      : { address, readAuthority: () => readIfExists(join(pkiDir, "ca.crt")) ?? "" };
   let closeRelay: (() => void) | undefined;
   const reconciler = new Reconciler({ ...options, name, coalesceMs: 0, resyncMs: 3_600_000 }, async () => {
     try {
-      if (relayTargets().length > 0) closeRelay ??= await openRelay(relayTargets);
+      if (relayTargets().length > 0) closeRelay ??= await openRelay(relayTargets, open);
       else {
         closeRelay?.();
         closeRelay = undefined;

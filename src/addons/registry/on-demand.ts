@@ -11,6 +11,7 @@ import { registryObject, registryPort } from "#kube/contracts/registry.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Informer } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 
 interface Node {
@@ -35,7 +36,16 @@ export function startRegistryAccessOnDemand(
     if (access === undefined && addresses().length === 0 && !existsSync(hostsDir)) return;
     network.setExtraPorts(addresses().includes(identity.address) ? [registryPort] : []);
     access ??= import("./node-access.ts").then(({ startNodeAccess }) =>
-      startNodeAccess({ addresses, hostsDir, pkiDir: join(paths.dataDir, "pki"), clock, logger }),
+      startNodeAccess({
+        addresses,
+        openAddress: readNodeSettings(paths.dataDir)["localhost-registry-push"]
+          ? identity.address
+          : undefined,
+        hostsDir,
+        pkiDir: join(paths.dataDir, "pki"),
+        clock,
+        logger,
+      }),
     );
     void access.then((started) => started.refresh());
   }

@@ -64,6 +64,11 @@ export const nodeSettings = {
   }),
   ...section("Networking", "kubelet", "at restart", {
     "localhost-node-ports": setting("[bool]", value.yesOrNo, "also serve NodePorts on 127.0.0.1"),
+    "localhost-registry-push": setting(
+      "[bool]",
+      value.yesOrNo,
+      "let every program on the registry's node push to localhost:32000 without a login",
+    ),
   }),
   ...section("API server", "control-plane", "immediately", {
     "tls-sans": setting(

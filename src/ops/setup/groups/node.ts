@@ -136,9 +136,9 @@ const secondAddress = groupOf("second-address", (address, { identity }) => {
   };
 });
 
-const localhostNodePorts = groupOf("localhost-node-ports", (isOn) => ({
-  facts: singleItem(isOn ? "on" : undefined),
-}));
+const localhostServices = (["localhost-node-ports", "localhost-registry-push"] as const).map((key) =>
+  groupOf(key, (isOn) => ({ facts: singleItem(isOn ? "on" : undefined) })),
+);
 
 const hostLayout = groupOf("host-layout", (layout, { dataDir, identity }) => ({
   actual: identity && singleItem(readHostLayout(dataDir)),
@@ -148,7 +148,7 @@ const hostLayout = groupOf("host-layout", (layout, { dataDir, identity }) => ({
 export const nodeGroups = [
   hostLayout,
   secondAddress,
-  localhostNodePorts,
+  ...localhostServices,
   labels,
   taints,
   certificateNames,
