@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { zstdCompressSync } from "node:zlib";
 import { parse } from "yaml";
+import { findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import type { Lab } from "#lab/lab.ts";
@@ -17,7 +18,9 @@ import { createHosts, podWithVolume, skipUnlessHosts, webImage } from "./hosts.t
 import type { Host } from "./hosts.ts";
 
 const registryBinary = findRegistryBinary(registryCache);
-const skip = skipUnlessHosts || (!(hasIngressPrograms() && registryBinary) && needs.debianPackages);
+const skip =
+  skipUnlessHosts ||
+  (!(hasIngressPrograms() && registryBinary && findExecutable("skopeo")) && needs.debianPackages);
 
 describe("MicroK8s' commands on a single node", { skip }, () => {
   const stack = new AsyncDisposableStack();
@@ -129,6 +132,25 @@ configs:
     );
   });
 
+  test("a script pushes to localhost:32000 without a login, and patches CoreDNS", async () => {
+    host.put("pushed.tar", await webImage("pushed:1"));
+    await host.sh(`skopeo copy --dest-tls-verify=false docker-archive:pushed.tar docker://localhost:32000/tls
+      microk8s ctr image import pushed.tar
+      microk8s ctr image push --plain-http localhost:32000/plain:1 docker.io/library/pushed:1
+      microk8s kubectl run pushed --image localhost:32000/tls
+      microk8s kubectl wait --for=condition=Ready pod/pushed --timeout=180s
+      microk8s kubectl delete pod pushed --now
+      sudo trivet images remove localhost:32000/tls pushed:1`);
+    assert.match(await host.sh("curl -f localhost:32000/v2/_catalog"), /\["plain","tls"\]/);
+    await assert.rejects(host.sh(`curl -fk https://${host.address}:32000/v2/`), /401/);
+    assert.match(
+      await host.sh(`microk8s enable community
+        microk8s kubectl wait -n kube-system --for=condition=Ready pod -l k8s-app=kube-dns
+        microk8s kubectl patch -n kube-system deployment coredns -p '{"spec": {"replicas": 2}}' 2>&1`),
+      /no pods to wait for\nwarning: nothing was changed/,
+    );
+  });
+
   test("roles enable several add-ons at once, and a link replaces snap alias", async () => {
     await host.sh("microk8s enable ingress");
     await waitFor("the proxy to start", () => existsSync(join(proxyDir(), "nginx.conf")));
@@ -148,7 +170,7 @@ configs:
   test("trivet itself accepts MicroK8s' forms", async () => {
     const upstream = "sudo trivet kubectl get configmap kube-dns -n kube-system -o jsonpath={.data}";
     await host.sh(`sudo trivet enable core/dns:${lab.machineAddress} rbac ha-cluster metrics-server`);
-    await assert.rejects(host.sh(`sudo trivet enable dns:${host.address} cert-manager`), /--repo https:/);
+    await assert.rejects(host.sh(`sudo trivet enable dns:${host.address} rook-ceph`), /--repo https:/);
     await assert.rejects(host.sh("sudo trivet disable dns misspelt"), /unknown add-on/);
     assert.ok((await host.sh(upstream)).includes(`"${lab.machineAddress}\\"`));
     assert.equal(await host.sh("sudo trivet status -w -t 60 -a metrics-server"), "enabled");

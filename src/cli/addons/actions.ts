@@ -14,7 +14,7 @@ import type { AddonSource } from "#addons/installer/source.ts";
 import { waitForAddons } from "#addons/readiness/wait.ts";
 import { splitAddonWord, translateAddons } from "#migration/microk8s/addon-names.ts";
 import type { AddonRequest } from "#migration/microk8s/addon-names.ts";
-import { applyAddonSettings, describeRequest } from "#migration/microk8s/addons.ts";
+import { applyAddonSettings, describeRequest, toggleCharts } from "#migration/microk8s/addons.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
 import type { AddonArgumentFlags } from "../microk8s/flags.ts";
 import { json, printable, table } from "../shared/output.ts";
@@ -145,7 +145,13 @@ async function toggleAll(
   for (const request of requests) await applyAddonSettings(dataDir, request, warn);
   const all = [...names, ...requests.flatMap(({ addons }) => addons)];
   if (all.length > 0) await toggleBuiltIn(context, flags, verb, all);
-  for (const request of requests) context.print((await describeRequest(dataDir, verb, request)).join("\n"));
+  for (const request of requests) {
+    await toggleCharts(context, dataDir, verb, request, {
+      timeoutMs: flags.timeout * 1000,
+      hooks: flags.hooks,
+    });
+    context.print((await describeRequest(dataDir, verb, request)).join("\n"));
+  }
 }
 
 function checkBuiltInNames(addons: readonly ListedAddon[], names: readonly string[]): void {

@@ -113,8 +113,8 @@ export async function toggleCommand(
   const addons = verb === "enable" ? await listAddons(flags.dataDir) : [];
   const installed = words.filter((word) =>
     addons.some(
-      ({ name, enabled, origin }) =>
-        enabled && origin !== undefined && name === word.replace(/^(core|community)\//, ""),
+      ({ name, enabled, running, origin }) =>
+        enabled && running && origin !== undefined && name === word.replace(/^(core|community)\//, ""),
     ),
   );
   for (const word of installed) context.print(`Addon ${word} is already enabled`);

@@ -2,7 +2,7 @@
 import { execute } from "#lib/host/subprocess.ts";
 import type { Tool } from "#release/tools/origins.ts";
 import { provideTool } from "#release/tools/provide.ts";
-import { awaitedAddon } from "#migration/microk8s/addon-waits.ts";
+import { workloadCommandOf } from "#migration/microk8s/addon-workloads.ts";
 import { refreshMemberKubeconfig, sudoArguments } from "#migration/microk8s/group.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { toolDataDir } from "../shared/flags.ts";
@@ -22,14 +22,18 @@ export async function clientCommand(context: CommandContext, tool: Tool, args: s
     process.getuid?.() === 0 ? requireKubeconfig(dataDir) : await refreshMemberKubeconfig(dataDir);
   const env = { ...process.env, KUBECONFIG: kubeconfig };
   const program = await provideTool(context, tool);
-  const awaited = tool === "kubectl" ? awaitedAddon(args) : undefined;
-  if (awaited !== undefined) {
+  const command = tool === "kubectl" ? workloadCommandOf(args) : undefined;
+  if (command !== undefined) {
     const [workload, status] = await Promise.all([
-      execute(program, ["get", "--ignore-not-found", ...awaited.object], { env }),
-      execute(context.launcher, ["microk8s", "status", "--addon", awaited.addon]),
+      execute(program, ["get", "--ignore-not-found", ...command.object], { env }),
+      execute(context.launcher, ["microk8s", "status", "--addon", command.addon]),
     ]);
     if (workload.exitCode === 0 && workload.stdout === "" && status.stdout === "enabled\n")
-      return context.print(`${awaited.addon} is enabled; it is part of Trivet, and has no pods to wait for`);
+      return command.isChange
+        ? context.progress.line(
+            `warning: nothing was changed, because ${command.addon} is part of Trivet and has no pods: see "MicroK8s commands" in the manual`,
+          )
+        : context.print(`${command.addon} is enabled; it is part of Trivet, and has no pods to wait for`);
   }
   process.exitCode = await runInForeground(program, args, env);
 }

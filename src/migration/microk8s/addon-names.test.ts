@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { test } from "node:test";
 import { isBuiltInAddon } from "#kube/contracts/addons.ts";
 import { equivalents, translateAddons } from "./addon-names.ts";
@@ -46,9 +47,19 @@ test("an argument follows a colon, a space or a flag", () => {
   );
 });
 
+test("an add-on with charts can be enabled and disabled under each of its names", () => {
+  const namesOf = (verb: "enable" | "disable", line: string) =>
+    translate(verb, line).requests.flatMap(({ charts }) => charts?.("/data").map(({ name }) => name) ?? []);
+  assert.deepEqual(namesOf("enable", "community gpu community/argocd"), ["gpu-operator", "argo-cd"]);
+  assert.deepEqual(namesOf("disable", "nvidia prometheus"), ["gpu-operator", "kube-prom-stack"]);
+  for (const { charts } of equivalents.values())
+    for (const { name, values = [] } of charts?.("/data") ?? [])
+      assert.ok(!isBuiltInAddon(name) && values.every((file) => existsSync(file)), name);
+});
+
 test("what cannot be done is rejected as a whole, with advice", () => {
-  assert.throws(() => translate("enable", "dns cert-manager"), /trivet enable cert-manager --repo/);
-  for (const name of ["community/istio", "shifu"])
+  assert.throws(() => translate("enable", "dns rook-ceph"), /trivet enable rook-ceph --repo/);
+  for (const name of ["community/linkerd", "shifu"])
     assert.throws(() => translate("enable", name), /Helm chart/);
   assert.throws(() => translate("enable", "dns:one.example"), /not a valid IP address/);
   assert.throws(() => translate("enable", "metallb:first-last"), /first/);

@@ -2,11 +2,15 @@
 import { isIP } from "node:net";
 import type { AddonName } from "#kube/contracts/addons.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
+import { argoCd, certManager, gpuOperator, istio, prometheusStack } from "./addon-charts.ts";
+import type { Charts } from "./addon-charts.ts";
 
 interface Equivalent {
   description: string;
-  /** Trivet's add-ons; none if the feature is always on. Others may need all but the first, so only it is disabled. */
+  /** Trivet's built-in add-ons. Others may need all but the first, so only it is disabled. */
   addons: readonly AddonName[];
+  /** A feature with neither add-ons nor charts is always on. */
+  charts?: Charts;
   /** Returns undefined for an argument that has no equivalent. */
   parse?(argument: string): AddonSettings | undefined;
 }
@@ -22,6 +26,7 @@ interface AddonSettings {
 export interface AddonRequest extends AddonSettings {
   name: string;
   addons: readonly AddonName[];
+  charts?: Charts;
 }
 
 const storage: Equivalent = {
@@ -29,11 +34,21 @@ const storage: Equivalent = {
   addons: ["storage", "compatibility-classes"],
 };
 const helm: Equivalent = { description: "Helm, downloaded on first use", addons: [] };
+const nvidia: Equivalent = { description: "NVIDIA's GPU Operator", addons: [], charts: gpuOperator };
+const observability: Equivalent = {
+  description: "kube-prometheus-stack, without Loki and Tempo",
+  addons: [],
+  charts: prometheusStack,
+};
 
 export const equivalents: ReadonlyMap<string, Equivalent> = new Map(
   Object.entries<Equivalent>({
+    argocd: { description: "Argo CD", addons: [], charts: argoCd },
+    "cert-manager": { description: "cert-manager", addons: [], charts: certManager },
+    community: { description: "The names of community add-ons", addons: [] },
     dashboard: { description: "Trivet's web dashboard", addons: ["dashboard"] },
     dns: { description: "Cluster DNS", addons: [], parse: parseNameservers },
+    gpu: nvidia,
     "ha-cluster": { description: "High availability from three nodes on", addons: [] },
     helm,
     helm3: helm,
@@ -43,15 +58,19 @@ export const equivalents: ReadonlyMap<string, Equivalent> = new Map(
       addons: ["ingress", "compatibility-classes"],
       parse: parseCertificate,
     },
+    istio: { description: "Istio, with an ingress and an egress gateway", addons: [], charts: istio },
     metallb: {
       description: "A pool of addresses for LoadBalancer Services",
       addons: ["loadbalancer"],
       parse: parsePool,
     },
     "metrics-server": { description: "Resource metrics of nodes and pods", addons: ["metrics"] },
+    nvidia,
+    observability,
+    prometheus: observability,
     rbac: { description: "Role-based access control", addons: [] },
     registry: {
-      description: "Image registry on port 32000, with a login",
+      description: "Image registry on port 32000",
       addons: ["registry"],
       parse: parseRegistrySize,
     },
@@ -59,8 +78,8 @@ export const equivalents: ReadonlyMap<string, Equivalent> = new Map(
   }),
 );
 
-const chart = (name: string, repository: string, namespace: string, flags = ""): string =>
-  `install its chart with "trivet enable ${name} --repo https://${repository} -n ${namespace}${flags}"`;
+const chart = (name: string, repository: string, namespace: string): string =>
+  `install its chart with "trivet enable ${name} --repo https://${repository} -n ${namespace}"`;
 const anyChart =
   'install its Helm chart with "trivet enable CHART --repo URL", or its manifests with "trivet enable ./DIRECTORY"';
 const each = (names: string, advice: string): [string, string][] =>
@@ -68,9 +87,7 @@ const each = (names: string, advice: string): [string, string][] =>
 
 /** How to get the add-ons that Trivet lacks. */
 const alternatives: ReadonlyMap<string, string> = new Map([
-  ["cert-manager", chart("cert-manager", "charts.jetstack.io", "cert-manager", " --set crds.enabled=true")],
   ["cis-hardening", "follow the production checklist in the manual"],
-  ["community", `there are no add-on repositories; for each add-on, ${anyChart}`],
   [
     "host-access",
     `pods reach their host at status.hostIP; for MicroK8s' fixed address, run "ip address add 10.0.1.1/32 dev lo"`,
@@ -78,17 +95,9 @@ const alternatives: ReadonlyMap<string, string> = new Map([
   ["minio", chart("operator", "operator.min.io", "minio-operator")],
   ["rook-ceph", chart("rook-ceph", "charts.rook.io/release", "rook-ceph")],
   ...each("cilium kube-ovn", `create the cluster with "trivet up --cni none", then ${anyChart}`),
-  ...each(
-    "gpu nvidia",
-    `add NVIDIA's runtime with "trivet up --runtimes", then ${chart("nvidia-device-plugin", "nvidia.github.io/k8s-device-plugin", "nvidia")}`,
-  ),
   ...each("kata kwasm", 'install the runtime on each node, and add it with "trivet up --runtimes"'),
   ...each(
-    "observability prometheus",
-    `${chart("kube-prometheus-stack", "prometheus-community.github.io/helm-charts", "observability", " -f FILE")}, where FILE is docs/kube-prometheus-stack.yaml in Trivet's installation`,
-  ),
-  ...each(
-    `ambassador argocd cloudnative-pg dashboard-ingress easyhaproxy falco fluentd gopaddle inaccel istio jaeger keda
+    `ambassador amd cloudnative-pg dashboard-ingress easyhaproxy falco fluentd forgejo gopaddle inaccel jaeger keda
     knative kubearmor kubeflow linkerd mayastor microcks multus nfs ngrok openebs openfaas osm-edge parking portainer shifu
     sriov-device-plugin stunner traefik trivy`,
     anyChart,
@@ -137,13 +146,15 @@ function enableRequest(name: string, argument: string): AddonRequest {
   if (equivalent === undefined) throw new Error(`Trivet has no add-on "${name}": ${alternatives.get(name)}`);
   const settings = argument === "" ? {} : equivalent.parse?.(argument);
   if (settings === undefined) throw unsupportedArgument(name, argument);
-  return { name, addons: equivalent.addons, ...settings };
+  const { addons, charts } = equivalent;
+  return { name, addons, ...(charts && { charts }), ...settings };
 }
 
 function disableRequest(name: string, argument: string): AddonRequest {
   if (name === "rbac")
     throw new Error('RBAC cannot be disabled: grant access with "kubectl create rolebinding"');
-  const request = { name, addons: equivalents.get(name)?.addons.slice(0, 1) ?? [] };
+  const { addons = [], charts } = equivalents.get(name) ?? {};
+  const request = { name, addons: addons.slice(0, 1), ...(charts && { charts }) };
   // Scripts disable DNS to enable it again with other name servers.
   if (argument === "") return { ...request, ...(name === "dns" && { nameservers: [] }) };
   if (argument === "destroy-storage" && equivalents.get(name) === storage)

@@ -1,4 +1,5 @@
 /** Applies the arguments of MicroK8s' add-ons, and reads the add-ons' state under MicroK8s' names. */
+import type { OperationContext } from "#lib/async/progress.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { ResourceName } from "#kube/client/types.ts";
@@ -26,9 +27,10 @@ export async function readAddonStatuses(dataDir: string): Promise<AddonStatus[]>
   const hasPool =
     (await withAdminClient(dataDir, (client) => readSetting(client, clusterSettings.loadBalancerPool))) !==
     undefined;
-  return Array.from(equivalents, ([name, { description, addons }]) => {
-    const isEnabled = addons.every((each) => enabled.includes(each)) && (name !== "metallb" || hasPool);
-    return { name, description, status: isEnabled ? "enabled" : "disabled" };
+  return Array.from(equivalents, ([name, equivalent]) => {
+    const isEnabled =
+      partsOf(dataDir, equivalent).every((each) => enabled.includes(each)) && (name !== "metallb" || hasPool);
+    return { name, description: equivalent.description, status: isEnabled ? "enabled" : "disabled" };
   });
 }
 
@@ -70,16 +72,42 @@ export async function applyAddonSettings(
     });
 }
 
+/** A chart that is already enabled stays as it is, because the user may have changed its version or values. */
+export async function toggleCharts(
+  context: OperationContext,
+  dataDir: string,
+  verb: "enable" | "disable",
+  { charts }: AddonRequest,
+  options: { timeoutMs: number; hooks: boolean },
+): Promise<void> {
+  if (charts === undefined) return;
+  if (verb === "disable") {
+    const { disableCustomAddon } = await import("#addons/installer/disable.ts");
+    for (const { name } of charts(dataDir).toReversed())
+      await disableCustomAddon(context, dataDir, name, options);
+    return;
+  }
+  const { planCustomAddon } = await import("#addons/installer/enable.ts");
+  const working = (await listAddons(dataDir)).filter(({ enabled, running }) => enabled && running);
+  for (const chart of charts(dataDir).filter(({ name }) => !working.some((each) => each.name === name))) {
+    context.progress.line(`installing the chart ${chart.source} ${chart.version} from ${chart.repo} ...`);
+    const plan = await planCustomAddon(context, dataDir, { ...chart, hooks: options.hooks });
+    await plan.apply(options.timeoutMs);
+  }
+}
+
 /** Returns the lines that tell the user what a request has done in Trivet's terms. */
 export async function describeRequest(
   dataDir: string,
   verb: "enable" | "disable",
-  { name, addons, nameservers, note }: AddonRequest,
+  request: AddonRequest,
 ): Promise<string[]> {
+  const { name, nameservers, note } = request;
   if (!equivalents.has(name)) return [`Addon ${name} is already disabled`];
+  const parts = partsOf(dataDir, request);
   const state =
-    addons.length > 0
-      ? `is ${verb}d: Trivet provides it as ${addons.join(" and ")}`
+    parts.length > 0
+      ? `is ${verb}d: Trivet provides it as ${parts.join(parts.length > 2 ? ", " : " and ")}`
       : `${verb === "enable" ? "is already" : "stays"} enabled: it is built into Trivet`;
   const details = [
     note,
@@ -87,6 +115,11 @@ export async function describeRequest(
     name === "metallb" && verb === "enable" ? await poolSetting.describe(dataDir) : undefined,
   ];
   return [`Addon core/${name} ${state}`, ...details.flatMap((each) => (each ? `  ${each}` : []))];
+}
+
+/** Returns the names of Trivet's built-in and custom add-ons that make up one of MicroK8s'. */
+function partsOf(dataDir: string, { addons, charts }: Pick<AddonRequest, "addons" | "charts">): string[] {
+  return [...addons, ...(charts?.(dataDir) ?? []).map(({ name }) => name)];
 }
 
 /** Server-side apply leaves alone the fields that the administrator has set. */

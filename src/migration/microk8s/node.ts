@@ -18,12 +18,14 @@ export async function ensureNode(context: OperationContext, dataDir: string): Pr
   await setUpNode(setupRequest(context, dataDir, firstSettings(dataDir)));
 }
 
-/** Reads config.yaml and the environment. As in MicroK8s, NodePorts are served on localhost unless they say otherwise. */
+/** Reads config.yaml and the environment. Unless they say otherwise, localhost offers what it does in MicroK8s. */
 export function firstSettings(dataDir: string, flags: Sources["flags"] = {}): SettingsInput {
-  const input = readSettingsInput({ dataDir }, flags);
-  return "localhost-node-ports" in input.all
-    ? input
-    : readSettingsInput({ dataDir }, { ...flags, "localhost-node-ports": ["true"] });
+  const { all } = readSettingsInput({ dataDir }, flags);
+  const unset = ["localhost-node-ports", "localhost-registry-push"].filter((key) => !(key in all));
+  return readSettingsInput(
+    { dataDir },
+    { ...flags, ...Object.fromEntries(unset.map((key) => [key, ["true"]])) },
+  );
 }
 
 export function setupRequest(context: OperationContext, dataDir: string, input: SettingsInput): SetupRequest {

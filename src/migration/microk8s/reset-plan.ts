@@ -8,6 +8,8 @@ import { typeOf } from "#ops/undo/plan/identity.ts";
 import { isTrackedName } from "#ops/undo/plan/tracked.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import type { ServedResource } from "#addons/manager/custom/dynamic-client.ts";
+import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
+import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 
 export type ResourceFilter = (resource: ServedResource) => boolean;
 
@@ -44,7 +46,10 @@ export function survivesReset(object: KubeObject): boolean {
     case "PriorityClass.scheduling.k8s.io":
       return name.startsWith("system-");
     case "StorageClass.storage.k8s.io":
-      return object["provisioner"] === driverName || name.includes("microk8s-hostpath");
+      return (
+        effectiveClass(object as KubeObject & StorageClass).provisioner === driverName ||
+        name.includes("microk8s-hostpath")
+      );
     case "CustomResourceDefinition.apiextensions.k8s.io":
       return name.endsWith("snapshot.storage.k8s.io");
     case "ServiceAccount":
