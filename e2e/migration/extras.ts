@@ -20,6 +20,13 @@ export const staticVolume = manifest("v1 PersistentVolume", "notes", {
   },
 });
 
+const ownClass = ({ source }: Shop) =>
+  manifest("storage.k8s.io/v1 StorageClass", "external", {
+    provisioner: source.distribution.storage.provisioner,
+    parameters: { pvDir: "/mnt/external" },
+    volumeBindingMode: "WaitForFirstConsumer",
+  });
+
 export async function deployExtras(shop: Shop): Promise<void> {
   const { source } = shop;
   const container = {
@@ -47,6 +54,7 @@ export async function deployExtras(shop: Shop): Promise<void> {
       spec: { backoffLimit: 0, template: template("long", { restartPolicy: "Never" }) },
     }),
     staticVolume,
+    ownClass(shop),
     manifest("v1 PersistentVolumeClaim", "default/notes", {
       spec: { ...storage, resources: { requests: { storage: "8Mi" } } },
     }),
@@ -77,6 +85,23 @@ export async function assertExtrasRun(kubectl: Kubectl): Promise<void> {
   );
   assert.equal((await kubectl.json<Job>(["get", "job", "long"])).status?.failed, undefined);
   assert.doesNotMatch(await kubectl.ok(["get", "secrets", "-n", "kube-system"]), /trivet-saved-pod/);
+}
+
+/** The manifest of a user's class for the distribution's provisioner still applies, and the class provides volumes. */
+export async function assertOwnClassWorks(shop: Shop, kubectl: Kubectl): Promise<void> {
+  const spec = { ...storage, storageClassName: "external", resources: { requests: { storage: "16Mi" } } };
+  await kubectl.apply(
+    ownClass(shop),
+    manifest("v1 PersistentVolumeClaim", "default/new", { spec }),
+    manifest("v1 Pod", "default/new", {
+      spec: {
+        containers: [{ name: "main", image: shopImage }],
+        volumes: [{ name: "new", persistentVolumeClaim: { claimName: "new" } }],
+        terminationGracePeriodSeconds: 1,
+      },
+    }),
+  );
+  await kubectl.ok(["wait", "pvc/new", "--for=jsonpath={.status.phase}=Bound", "--timeout=180s"]);
 }
 
 export async function runningExtras(kubectl: Kubectl): Promise<string[]> {

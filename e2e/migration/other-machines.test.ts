@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { exitCodes } from "#lib/base/errors.ts";
-import { skipUnlessSlow, waitFor } from "../harness/harness.ts";
+import { launcher, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { assertExtrasRun, deployExtras, runningExtras, staticPath, staticVolume } from "./extras.ts";
 import { assertMigrated, assertSourceDataUnchanged, assertSourceInService } from "./source/assertions.ts";
 import { skipUnlessSource, SourceCluster } from "./source/cluster.ts";
@@ -145,6 +145,30 @@ for (const distribution of ["k3s", "microk8s"] as const)
           },
         );
 
+      it(
+        "aborts with --force while Trivet is shut down, and finishes when it responds",
+        { skip: skipUnlessSlow },
+        async () => {
+          await target.killIn("compare");
+          for (const host of [worker, target.host]) await source.mustRun(host, [launcher, "shutdown"]);
+          await target.assertRefuses(["--abort", "--yes"], /add --force/);
+          const { stdout } = await source.run(target.host, [
+            launcher,
+            "migrate",
+            "--abort",
+            "--yes",
+            "--force",
+          ]);
+          assert.match(stdout, /THE APPLICATIONS RUN TWICE/);
+          await assertSourceInService(shop);
+          for (const host of [target.host, worker]) await source.mustRun(host, [launcher, "start"]);
+          assert.match(await target.trivet("migrate", "--abort"), /The migration is aborted/);
+          assert.deepEqual(await runningExtras(target.kubectl), []);
+          await assertExtrasRun(source.kubectl);
+          await source.mustRun(target.host, ["rm", `${staticPath}/note`]);
+        },
+      );
+
       it("continues after a kill in each phase, and loses nothing", async () => {
         using singletons = watchSingletons();
         await using ordering = startOrdering(shop, [source.nodes[0]!.address, target.address]);
@@ -198,7 +222,10 @@ for (const distribution of ["k3s", "microk8s"] as const)
         await target.kubectl.ok(["apply", "--server-side", "-f", "-"], JSON.stringify(staticVolume));
         assert.deepEqual(await runningExtras(source.kubectl), []);
         await assertSourceDataUnchanged(shop);
-        assert.match(await target.migrate(), /The migration (is complete|has ended)/);
+        assert.match(
+          await target.migrate(),
+          distribution === "k3s" ? /The migration is complete/ : /The migration has ended/,
+        );
       });
 
       it("resumes the source after Trivet's nodes are lost", { skip: skipUnlessSlow }, async () => {

@@ -4,7 +4,7 @@ import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { launcher, skipUnlessSlow } from "../harness/harness.ts";
-import { assertExtrasRun, deployExtras, staticPath } from "./extras.ts";
+import { assertExtrasRun, assertOwnClassWorks, deployExtras, staticPath } from "./extras.ts";
 import {
   assertMigrated,
   assertServes,
@@ -47,10 +47,11 @@ for (const distribution of ["microk8s", "k3s"] as const)
       });
 
       it("does not store the copies among the source's data", async () => {
-        await target.assertRefuses(
-          ["--dry-run", "--volume-parameter", `directory=${source.distribution.storage.directory}`],
-          /belongs to the source/,
-        );
+        for (const directory of [source.distribution.storage.directory, staticPath])
+          await target.assertRefuses(
+            ["--dry-run", "--volume-parameter", `directory=${directory}`],
+            /belongs to the source/,
+          );
       });
 
       for (const phase of phases)
@@ -102,6 +103,7 @@ for (const distribution of ["microk8s", "k3s"] as const)
         await source.mustRun("n1", ["test", "!", "-L", "/snap/bin/kubectl"]);
         await assertMigrated(shop, target);
         await assertExtrasRun(target.kubectl);
+        await assertOwnClassWorks(shop, target.kubectl);
         await assertSourceDataUnchanged(shop);
         if (distribution === "microk8s")
           assert.match(

@@ -6,6 +6,8 @@ import { join } from "node:path";
 import { exitCodes } from "#lib/base/errors.ts";
 import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
 import { until } from "#lib/testing/until.test-support.ts";
+import { readKubeconfig } from "#kube/client/kubeconfig.ts";
+import { withConnection } from "#ops/admin-client/node-access.ts";
 import { readState } from "#migration/run/state.ts";
 import type { MigrationState, Phase } from "#migration/run/state.ts";
 import type { CommandResult } from "#lab/host.ts";
@@ -112,22 +114,31 @@ export class Target {
       sync: isCopying,
       release: () => true,
       start: () => existsSync(join(this.dataDir, "node.json")),
-      write: () => true,
+      write: () => this.#hasSecret("shop", "webhook"),
       compare: () => count("postgres") + count("web") + count("webhook") > 0,
     }[phase];
     await this.killWhen(["--yes"], () => this.state?.phase === phase && hasHadEffect());
     assert.equal(this.state?.phase, phase);
   }
 
-  async killWhen(flags: string[], condition: () => boolean): Promise<void> {
+  async killWhen(flags: string[], condition: () => boolean | Promise<boolean>): Promise<void> {
     const run = await this.start(...flags);
-    await until(() => condition() || !run.isRunning(), "the moment to kill", {
+    await until(async () => !run.isRunning() || (await condition()), "the moment to kill", {
       timeoutMs: 2 * waitTimeoutMs,
       intervalMs: 40,
     });
     assert.ok(run.isRunning(), `the command ended too early:\n${run.output()}`);
     process.kill(run.pid, "SIGKILL");
     await waitFor("the command has exited", () => !run.isRunning());
+  }
+
+  /** kubectl would take too long to start. */
+  async #hasSecret(namespace: string, name: string): Promise<boolean> {
+    const { transport } = readKubeconfig(this.kubectl.kubeconfig);
+    await withConnection({ ...transport, endpoints: [`${this.address}:16443`] }, (client) =>
+      client.get({ group: "", version: "v1", plural: "secrets" }, namespace, name),
+    );
+    return true;
   }
 
   async assertNotOnDisk(secret: string): Promise<void> {

@@ -169,9 +169,11 @@ async function assertNoSystemComponents({ kubectl }: Cluster): Promise<void> {
     "--all-namespaces",
   ]);
   const names = items.map(({ metadata }) => `${metadata.namespace ?? ""}/${metadata.name}`);
-  const system = /calico|coredns|metallb-system|provisioner|svclb|ingress\/traefik$|\.k3s\.cattle\.io$/;
+  const system = /calico|coredns|metallb|provisioner|svclb|ingress\/traefik$|\.cattle\.io$/;
+  // These CRDs stay, so that a repository with such objects still applies.
+  const inert = /^\/((ipaddresspool|l2advertisement)s\.metallb|helmchart(config)?s\.helm\.cattle)\.io$/;
   assert.deepEqual(
-    names.filter((name) => system.test(name)),
+    names.filter((name) => system.test(name) && !inert.test(name)),
     [],
   );
 }

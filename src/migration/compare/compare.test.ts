@@ -9,7 +9,7 @@ import { planMigration } from "#migration/plan/planner.ts";
 import { findDifferences, formatDifference, restrictedPorts } from "./differences.ts";
 import { observe } from "./observe.ts";
 import { planProbes } from "./probes.ts";
-import type { Probe } from "./probes.ts";
+import type { Probe } from "./observation.ts";
 import { routesOf } from "./routes.ts";
 
 const subjects = (probes: Probe[]) =>

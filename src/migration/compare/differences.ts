@@ -1,6 +1,6 @@
 /** Compares the observations of both clusters, and decides which ports must stay closed. Does no I/O. */
 import { portOf } from "./probes.ts";
-import type { Observation, Probe } from "./probes.ts";
+import type { Observation, Probe } from "./observation.ts";
 
 export interface Difference extends Observation {
   after: string;

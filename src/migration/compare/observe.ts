@@ -11,7 +11,7 @@ import type { Host } from "#migration/hosts/host.ts";
 import { forEachConcurrently } from "#ops/undo/object-client.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
 import { portOf, webPorts } from "./probes.ts";
-import type { Observation, Probe } from "./probes.ts";
+import type { Observation, Probe } from "./observation.ts";
 
 export interface Vantage {
   client: Client;
@@ -39,7 +39,7 @@ export async function observe(probes: readonly Probe[], vantage: Vantage): Promi
     command: string[],
     words: readonly (string | number)[],
   ): Promise<string[] | undefined> =>
-    host && (await runOn(host, command, { input: words.join("\n") })).split("\n");
+    host && (words.length === 0 ? [] : (await runOn(host, command, { input: words.join("\n") })).split("\n"));
   const onLoopback = await select(
     ["sh", "-c", loopbackScript],
     probes.flatMap((each) => (each.kind === "port" && each.place === "loopback" ? each.port : [])),

@@ -1,36 +1,14 @@
 /** Decides what is observed on both clusters. A probe has no side effects, and means the same on either. Does no I/O. */
-import * as v from "valibot";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import type { Node, Service } from "#kube/kinds/types/core-v1.d.ts";
-import type { PolicyRule, RoleBinding } from "#kube/kinds/types/rbac-v1.d.ts";
+import type { PolicyRule } from "#kube/kinds/types/rbac-v1.d.ts";
 import { containersOf, Inventory, nameOf, templateOf } from "#migration/plan/inventory.ts";
 import type { MigrationPlan } from "#migration/plan/plan.ts";
 import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
+import type { Probe } from "./observation.ts";
 import { routesOf } from "./routes.ts";
 
-/** "IPv4" or "IPv6" for any node's address of that family, "loopback", or one address that both clusters hold. */
-const place = v.string();
-const permission = v.object({
-  verb: v.string(),
-  group: v.string(),
-  resource: v.string(),
-  namespace: v.optional(v.string()),
-  name: v.optional(v.string()),
-});
-const probeSchema = v.variant("kind", [
-  v.object({ kind: v.literal("port"), place, port: v.number() }),
-  v.object({ kind: v.literal("route"), place, url: v.string() }),
-  v.object({ kind: v.literal("certificate"), place, host: v.string() }),
-  v.object({ kind: v.literal("name"), name: v.string() }),
-  v.object({ kind: v.literal("permission"), namespace: v.string(), account: v.string(), permission }),
-]);
-export const observationSchema = v.object({ probe: probeSchema, result: v.string() });
-
-export type Probe = v.InferOutput<typeof probeSchema>;
-export type Observation = v.InferOutput<typeof observationSchema>;
-
 export const webPorts = { "http:": 80, "https:": 443 };
-const rbacGroup = "rbac.authorization.k8s.io";
 /** These reveal rights that no role of the source grants. */
 const broadPermissions = [
   { verb: "*", group: "*", resource: "*" },
@@ -125,36 +103,23 @@ function nodePorts(copied: Inventory): number[] {
 function permissionProbes(source: Inventory, copied: Inventory): Probe[] {
   const ofWorkloads = copied.objects.flatMap((object) => {
     const { spec } = templateOf(object) ?? {};
-    const [namespace = "", account = "default"] = [object.metadata.namespace, spec?.serviceAccountName];
-    const hasToken =
-      spec?.automountServiceAccountToken ??
-      source.get("ServiceAccount", namespace, account)?.["automountServiceAccountToken"];
-    return spec === undefined || hasToken === false
+    const { namespace = "" } = object.metadata;
+    const account = spec && source.tokenAccountOf(namespace, spec);
+    return account === undefined
       ? []
       : broadPermissions.map((each): Probe => ({ kind: "permission", namespace, account, permission: each }));
   });
-  const ofBindings = ["RoleBinding", "ClusterRoleBinding"]
-    .flatMap((kind) => source.list<RoleBinding>(`${kind}.${rbacGroup}`))
-    .flatMap(({ metadata, roleRef, subjects = [] }) => {
-      const role = source.get(
-        `${roleRef.kind}.${rbacGroup}`,
-        roleRef.kind === "Role" ? metadata.namespace : undefined,
-        roleRef.name,
-      );
-      const samples = ((role?.["rules"] ?? []) as PolicyRule[]).flatMap(
-        ({
-          verbs: [verb],
-          apiGroups: [group] = [],
-          resources: [resource] = [],
-          resourceNames: [name] = [],
-        }) =>
-          verb && resource ? { verb, group: group ?? "", resource, namespace: metadata.namespace, name } : [],
-      );
-      return subjects.flatMap(({ kind, namespace = metadata.namespace ?? "", name: account }) =>
-        copied.get(kind, namespace, account)
-          ? samples.map((each): Probe => ({ kind: "permission", namespace, account, permission: each }))
-          : [],
-      );
-    });
+  const ofBindings = source.bindings().flatMap((binding) => {
+    const { metadata, subjects = [] } = binding;
+    const samples = ((source.roleOf(binding)?.["rules"] ?? []) as PolicyRule[]).flatMap(
+      ({ verbs: [verb], apiGroups: [group] = [], resources: [resource] = [], resourceNames: [name] = [] }) =>
+        verb && resource ? { verb, group: group ?? "", resource, namespace: metadata.namespace, name } : [],
+    );
+    return subjects.flatMap(({ kind, namespace = metadata.namespace ?? "", name: account }) =>
+      copied.get(kind, namespace, account)
+        ? samples.map((each): Probe => ({ kind: "permission", namespace, account, permission: each }))
+        : [],
+    );
+  });
   return [...ofWorkloads, ...ofBindings];
 }

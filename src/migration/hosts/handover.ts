@@ -8,7 +8,6 @@ import { isMountedDirectory, mountTable, visibleMountsBelow } from "#lib/host/ho
 import { removeTree } from "#lib/host/remove-tree.ts";
 import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { unmountInside } from "#node/volumes/mounts.ts";
-import { removeMicrok8sCommand } from "#release/tools/microk8s-command.ts";
 import { findUnmountingLine, killContainers } from "./containers.ts";
 import type { Installation } from "./distributions.ts";
 import { executeOn, findProgram, HostError, runOn } from "./host.ts";
@@ -73,7 +72,6 @@ export async function returnMachine({ links, start }: Installation): Promise<voi
     } else rmSync(path, { force: true });
     renameSync(asideOf(path), path);
   }
-  if (start[0] === "microk8s") removeMicrok8sCommand();
   await runOn(thisMachine, start, serviceTimeout);
 }
 

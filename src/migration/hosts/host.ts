@@ -1,6 +1,5 @@
 /** Runs commands as root on a node of either cluster: directly on this machine, and through ssh on others. */
 import { once } from "node:events";
-import { isIP } from "node:net";
 import { text } from "node:stream/consumers";
 import { shellQuote } from "#lib/base/shell.ts";
 import { bootId } from "#lib/host/pid-file.ts";
@@ -8,6 +7,7 @@ import { describeExit, execute, startProcess } from "#lib/host/subprocess.ts";
 import type { ProcessResult, RunOptions } from "#lib/host/subprocess.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { hostAddresses } from "#ops/service/host-addresses.ts";
+import { internalAddressesOf } from "#migration/plan/inventory.ts";
 
 export interface SshOptions {
   sshUser?: string | undefined;
@@ -41,14 +41,14 @@ export function isThisMachine(node: Node, own = ownMachine()): boolean {
   const reported = node.status?.nodeInfo?.bootID;
   return (
     (!reported || reported === own.bootId) &&
-    addressesOf(node).some((address) => own.addresses.includes(address))
+    internalAddressesOf(node).some((address) => own.addresses.includes(address))
   );
 }
 
 export function hostOf(node: Node, { sshUser, sshKey, sshConfig }: SshOptions, own = ownMachine()): Host {
   const name = node.metadata.name ?? "";
   if (isThisMachine(node, own)) return { name };
-  const [address] = addressesOf(node);
+  const [address] = internalAddressesOf(node);
   if (address === undefined) throw new HostError(`node ${name} reports no internal IP address`);
   // ssh would log in to this machine instead.
   if (own.addresses.includes(address))
@@ -117,12 +117,6 @@ export async function findProgram(host: Host, program: string): Promise<string |
 
 function ownMachine(): Machine {
   return { addresses: hostAddresses(), bootId: bootId() };
-}
-
-function addressesOf({ status }: Node): string[] {
-  return (status?.addresses ?? []).flatMap(({ type, address }) =>
-    type === "InternalIP" && isIP(address) ? address : [],
-  );
 }
 
 function reasonOf(result: ProcessResult): string {

@@ -7,10 +7,8 @@ import type { RoleBinding } from "#kube/kinds/types/rbac-v1.d.ts";
 import { typeOf } from "#ops/undo/plan/identity.ts";
 import { accountOfToken, prepareSecret } from "#ops/undo/plan/special-kinds.ts";
 import type { Draft } from "./draft.ts";
-import { dataOf } from "./inventory.ts";
+import { bindingTypes, dataOf } from "./inventory.ts";
 import { defaultRoleNames } from "./selection.ts";
-
-const rbacGroup = "rbac.authorization.k8s.io";
 
 export function checkAccess(draft: Draft, enforcesRbac: boolean): void {
   checkNetworkPolicies(draft);
@@ -79,19 +77,12 @@ function checkNetworkPolicies(draft: Draft): void {
 
 /** The API does not show which requests a workload makes, so this finds those that could make none. */
 function checkRbac(draft: Draft): void {
-  const bindings = ["RoleBinding", "ClusterRoleBinding"].flatMap((kind) =>
-    draft.objects<RoleBinding>(`${kind}.${rbacGroup}`),
-  );
   const { effective = [], dangling = [] } = Object.groupBy(
-    bindings,
-    ({ roleRef: { kind, name }, metadata }) => {
-      const role = draft.source.get(
-        `${kind}.${rbacGroup}`,
-        kind === "Role" ? metadata.namespace : undefined,
-        name,
-      );
-      return defaultRoleNames.test(name) || draft.copyOf(role) ? "effective" : "dangling";
-    },
+    bindingTypes.flatMap((type) => draft.objects<RoleBinding>(type)),
+    (binding) =>
+      defaultRoleNames.test(binding.roleRef.name) || draft.copyOf(draft.source.roleOf(binding))
+        ? "effective"
+        : "dangling",
   );
   draft.report(dangling, "These bindings refer to a role that Trivet will not have.", "Create the role.");
   const bound = new Set(
@@ -102,26 +93,16 @@ function checkRbac(draft: Draft): void {
     ),
   );
   draft.report(
-    draft.workloadsWhere(
-      ({
-        object: {
-          metadata: { namespace },
-        },
-        spec,
-      }) => {
-        const name = spec.serviceAccountName ?? "default";
-        const hasToken =
-          spec.automountServiceAccountToken ??
-          draft.source.get("ServiceAccount", namespace, name)?.["automountServiceAccountToken"] ??
-          true;
-        const identities = [
-          `system:serviceaccount:${namespace}:${name}`,
-          `system:serviceaccounts:${namespace}`,
-          "system:serviceaccounts",
-        ];
-        return hasToken && !identities.some((each) => bound.has(each));
-      },
-    ),
+    draft.workloadsWhere(({ object, spec }) => {
+      const { namespace } = object.metadata;
+      const name = draft.source.tokenAccountOf(namespace, spec);
+      const identities = [
+        `system:serviceaccount:${namespace}:${name}`,
+        `system:serviceaccounts:${namespace}`,
+        "system:serviceaccounts",
+      ];
+      return name !== undefined && !identities.some((each) => bound.has(each));
+    }),
     "The source allows every API request, but Trivet enforces RBAC, and no role is bound to these workloads.",
     'If a workload calls the Kubernetes API, run "kubectl create rolebinding NAME -n NAMESPACE --clusterrole ROLE --serviceaccount NAMESPACE:ACCOUNT".',
   );

@@ -14,7 +14,7 @@ import { definedType, isControlled, typeOf } from "#ops/undo/plan/identity.ts";
 import { helmStatusOf } from "#ops/undo/plan/special-kinds.ts";
 import { components, localProvisioners } from "./component-rules.ts";
 import type { Component } from "./component-rules.ts";
-import { containersOf, nameOf, templateOf } from "./inventory.ts";
+import { bindingTypes, containersOf, nameOf, templateOf } from "./inventory.ts";
 import type { Inventory } from "./inventory.ts";
 import { webhooksOf } from "./order.ts";
 import type { Distribution } from "./plan.ts";
@@ -116,15 +116,7 @@ function isDeclared(object: KubeObject, { types, manifests, identities }: Compon
 /** Returns what a workload mounts or runs as, and the role of a binding. */
 function objectsUsedBy(object: KubeObject, source: Inventory): (KubeObject | undefined)[] {
   const { namespace } = object.metadata;
-  const { roleRef } = object as Partial<RoleBinding>;
-  if (roleRef && isBuiltIn(typeOf(object)))
-    return [
-      source.get(
-        `${roleRef.kind}.rbac.authorization.k8s.io`,
-        roleRef.kind === "Role" ? namespace : undefined,
-        roleRef.name,
-      ),
-    ];
+  if (bindingTypes.includes(typeOf(object))) return [source.roleOf(object as KubeObject & RoleBinding)];
   return podReferences({ metadata: {}, spec: templateOf(object)?.spec }).map(([resource, name]) =>
     source.get(referencedKinds[resource] ?? "", namespace, name),
   );

@@ -11,7 +11,7 @@ import { readCustomConfig } from "#network/dns/custom/server-blocks.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { readCorefile } from "./corefile.ts";
 import type { Draft } from "./draft.ts";
-import { dataOf } from "./inventory.ts";
+import { dataOf, internalAddressesOf } from "./inventory.ts";
 import type { Inventory } from "./inventory.ts";
 
 export function translateDns(draft: Draft): void {
@@ -26,7 +26,8 @@ export function translateDns(draft: Draft): void {
 }
 
 function copyCustomConfig(draft: Draft, custom: KubeObject): void {
-  draft.addSettings({ namespace: settingsNamespace, name: customDnsName }, dataOf(custom), [custom]);
+  // Its labels and annotations tell Helm and kubectl who manages it.
+  draft.addSettings(custom.metadata, dataOf(custom), [custom]);
   if (draft.copyOf(custom))
     draft.plan.leftBehind = draft.plan.leftBehind.filter(
       ({ namespace, name }) => namespace !== settingsNamespace || name !== customDnsName,
@@ -69,9 +70,7 @@ function nodeHosts({ plan, target }: Draft, text: string): string[] {
   return [...text.matchAll(/^\s*([\da-f.:]+)\s+([^#\n]+)/gim)].flatMap(([, old = "", words = ""]) => {
     const names = words.trim();
     const node = target.get("Node", undefined, getOwn(plan.nodeNames, names)) as Node | undefined;
-    const own = node?.status?.addresses
-      ?.filter(({ type }) => type === "InternalIP")
-      .map(({ address }) => address);
+    const own = node && internalAddressesOf(node);
     const address = (own ?? [old]).find((each) => familyOf(each) === familyOf(old));
     return address !== undefined && parseIp(address) ? `${address} ${names}` : [];
   });

@@ -57,7 +57,7 @@ export class Draft {
 
   /** Adds a ConfigMap of Trivet's with settings from `origins`. Settings that Trivet already has take precedence. */
   addSettings(
-    metadata: { namespace: string; name: string },
+    metadata: KubeObject["metadata"],
     data: Record<string, string>,
     origins: readonly KubeObject[],
   ): void {

@@ -5,6 +5,8 @@ import { compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
 import { deepEqual } from "#kube/kinds/equality.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { definedType, typeOf } from "#ops/undo/plan/identity.ts";
+import type { StorageClass } from "#kube/kinds/types/storage-v1.d.ts";
+import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import { nameOf, templateOf } from "./inventory.ts";
 import { isMigratedFrom, migratedFromAnnotation } from "./marks.ts";
 
@@ -33,7 +35,9 @@ export function resolveExisting(
   if (providedTypes.test(definedType(object) ?? "") || deepEqual(contentOf(object), contentOf(live)))
     return "keep";
   const isLocalClass = (each: KubeObject): boolean =>
-    [driverName, "kubernetes.io/no-provisioner"].includes(String(each["provisioner"]));
+    [driverName, "kubernetes.io/no-provisioner"].includes(
+      effectiveClass(each as KubeObject & StorageClass).provisioner,
+    );
   if (type === "StorageClass.storage.k8s.io" && isLocalClass(object) && isLocalClass(live)) return "keep";
   const { labels = {}, annotations = {} } = live.metadata;
   return compatibilityLabel in labels || annotations[autoUpdateAnnotation] === "true"

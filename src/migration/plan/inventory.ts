@@ -1,9 +1,14 @@
 /** Indexes the objects of a snapshot, and reads the fields that several parts of the planner need. */
+import { parseIp } from "#kube/kinds/ip.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import type { Container, PodSpec, PodTemplateSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { Container, Node, PodSpec, PodTemplateSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { RoleBinding } from "#kube/kinds/types/rbac-v1.d.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
 import { idOf, ownersOf, toId, typeOf } from "#ops/undo/plan/identity.ts";
 import type { ObjectName } from "./plan.ts";
+
+const rbacGroup = "rbac.authorization.k8s.io";
+export const bindingTypes = [`RoleBinding.${rbacGroup}`, `ClusterRoleBinding.${rbacGroup}`];
 
 export class Inventory {
   readonly objects: readonly KubeObject[];
@@ -31,6 +36,22 @@ export class Inventory {
     return (this.#byType.get(type) ?? []) as (KubeObject & T)[];
   }
 
+  /** Returns the RoleBindings and ClusterRoleBindings. */
+  bindings(): (KubeObject & RoleBinding)[] {
+    return bindingTypes.flatMap((type) => this.list<RoleBinding>(type));
+  }
+
+  roleOf({ metadata, roleRef: { kind, name } }: KubeObject & RoleBinding): KubeObject | undefined {
+    return this.get(`${kind}.${rbacGroup}`, kind === "Role" ? metadata.namespace : undefined, name);
+  }
+
+  /** Returns the ServiceAccount whose token such a pod mounts, if it mounts one. */
+  tokenAccountOf(namespace: string | undefined, spec: PodSpec): string | undefined {
+    const name = spec.serviceAccountName ?? "default";
+    const ofAccount = this.get("ServiceAccount", namespace, name)?.["automountServiceAccountToken"];
+    return (spec.automountServiceAccountToken ?? ofAccount) === false ? undefined : name;
+  }
+
   /** Omits owners that do not exist. */
   ownersOf(object: KubeObject): KubeObject[] {
     return ownersOf(object).flatMap(({ uid }) => this.#byUid.get(uid) ?? []);
@@ -54,6 +75,12 @@ export function objectNameOf(object: KubeObject): ObjectName {
 
 export function groupOf({ apiVersion = "" }: KubeObject): string {
   return apiVersion.slice(0, Math.max(apiVersion.indexOf("/"), 0));
+}
+
+export function internalAddressesOf({ status }: Pick<Node, "status">): string[] {
+  return (status?.addresses ?? []).flatMap(({ type, address }) =>
+    type === "InternalIP" && parseIp(address) ? address : [],
+  );
 }
 
 /** Returns the data of a ConfigMap or Secret. */

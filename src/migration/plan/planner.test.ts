@@ -269,7 +269,9 @@ test("local data is located and sized, and other storage is retained", () => {
     ],
   );
   assert.equal(fieldOf(plan, "pv-ceph", "spec", "persistentVolumeReclaimPolicy"), "Retain");
-  assert.equal(fieldOf(plan, "ssd", "provisioner"), "local.trivet.dev");
+  assert.equal(fieldOf(plan, "ssd", "provisioner"), "microk8s.io/hostpath");
+  assert.deepEqual(fieldOf(plan, "ssd", "metadata", "annotations", "local.trivet.dev/adopted"), "true");
+  assert.deepEqual(reported(plan, /parameters of these StorageClasses/), ["ssd"]);
   assert.deepEqual(reported(plan, /not copied/), ["pv-released", "pv-media", "pv-ceph"]);
 });
 
@@ -362,7 +364,8 @@ test("node names keep resolving, CronJobs keep their zone, and users of the old 
 
 test("a new cluster gets coredns-custom unchanged, and the unsupported parts are reported", () => {
   const data = { "a.override": "rewrite name a b\nwhoami" };
-  const plan = planFor([make("ConfigMap kube-system/coredns-custom", { data })]);
+  const plan = planFor([make("ConfigMap kube-system/coredns-custom", { data }, { labels: { team: "a" } })]);
+  assert.deepEqual(fieldOf(plan, "coredns-custom", "metadata", "labels"), { team: "a" });
   assert.deepEqual(fieldOf(plan, "coredns-custom", "data"), data);
   assert.deepEqual(plan.leftBehind, []);
   assert.match(plan.problems[0]!.cause, /: a.override, line 2 is ignored: "whoami" is not supported.$/);

@@ -59,14 +59,14 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
     new Inventory(target?.objects ?? []),
     isSameMachine,
   );
-  const ofUser = new Selection(source, distribution);
-  const candidates = objects.filter((object) => ofUser.reasonToLeave(object) === undefined);
-  const excluded = new Map<KubeObject, string>();
-  for (const object of findUnservedObjects(draft, candidates))
-    excluded.set(object, "in an API that Trivet does not serve");
-  for (const object of findUncopiedData(draft, candidates)) excluded.set(object, "data that no PVC uses");
-  for (const object of kept) excluded.set(source.counterpartOf(object) ?? object, "already in Trivet");
-  const selection = new Selection(source, distribution, excluded);
+  const selection = new Selection(source, distribution);
+  const candidates = objects.filter((object) => selection.reasonToLeave(object) === undefined);
+  selection.exclude(findUnservedObjects(draft, candidates), "in an API that Trivet does not serve");
+  selection.exclude(findUncopiedData(draft, candidates), "data that no PVC uses");
+  selection.exclude(
+    kept.map((each) => source.counterpartOf(each) ?? each),
+    "already in Trivet",
+  );
   for (const object of objects) {
     const reason = selection.reasonToLeave(object);
     if (reason === undefined) draft.addCopy(object);
@@ -76,7 +76,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   checkAccess(draft, enforcesRbac);
   markInertKinds(draft);
   translateApis(draft);
-  translateWorkloads(draft, inputs.timeZone);
+  translateWorkloads(draft, selection, inputs.timeZone);
   translateNodes(draft, inputs.nodeNames ?? {});
   translateVolumes(draft, inputs);
   translateServices(draft);

@@ -1,7 +1,6 @@
 /** Decides which of the source's objects are left behind, and why. Everything else is copied. */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { PersistentVolumeSpec, ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
-import type { RoleBinding } from "#kube/kinds/types/rbac-v1.d.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { crdType, definedType, isControlled, typeOf } from "#ops/undo/plan/identity.ts";
 import { accountOfToken, isFinishedPod } from "#ops/undo/plan/special-kinds.ts";
@@ -40,27 +39,27 @@ export class Selection {
   readonly #source: Inventory;
   readonly #distribution: Distribution;
   readonly #components: Map<KubeObject, string>;
-  readonly #excluded: ReadonlyMap<KubeObject, string>;
+  readonly #excluded = new Map<KubeObject, string>();
   readonly #reasons = new Map<KubeObject, string | undefined>();
   readonly #controllerAccounts: Set<KubeObject | undefined>;
 
-  /** `excluded` has further objects to leave behind, with their reasons. Their dependents follow them. */
-  constructor(
-    source: Inventory,
-    distribution: Distribution,
-    excluded: ReadonlyMap<KubeObject, string> = new Map(),
-  ) {
+  constructor(source: Inventory, distribution: Distribution) {
     this.#source = source;
     this.#distribution = distribution;
     this.#components = findComponents(source, distribution);
-    this.#excluded = excluded;
     this.#controllerAccounts = new Set(
-      ["ClusterRoleBinding", "RoleBinding"]
-        .flatMap((kind) => source.list<RoleBinding>(`${kind}.rbac.authorization.k8s.io`))
+      source
+        .bindings()
         .filter((binding) => nameOf(binding).startsWith("system:controller:"))
         .flatMap(({ subjects = [] }) => subjects)
         .map(({ namespace, name }) => source.get("ServiceAccount", namespace, name)),
     );
+  }
+
+  /** Leaves further objects behind, with their dependents. */
+  exclude(objects: readonly KubeObject[], reason: string): void {
+    for (const object of objects) this.#excluded.set(object, reason);
+    this.#reasons.clear();
   }
 
   /** Returns undefined if the object is copied. */

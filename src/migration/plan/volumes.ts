@@ -16,6 +16,7 @@ import type { PersistentVolumeClaimSpec, PersistentVolumeSpec } from "#kube/kind
 import { snapshotContentType, snapshotType, specOf } from "#ops/undo/plan/data-graph.ts";
 import { typeOf } from "#ops/undo/plan/identity.ts";
 import { bindingAnnotation } from "#ops/undo/plan/volumes.ts";
+import { adoptedClassAnnotation } from "#kube/kinds/storage/provisioning.ts";
 import { localProvisioners } from "./component-rules.ts";
 import type { Draft } from "./draft.ts";
 import { nameOf } from "./inventory.ts";
@@ -59,7 +60,7 @@ export function findUncopiedData(draft: Draft, candidates: readonly KubeObject[]
 }
 
 export function translateVolumes(draft: Draft, facts: VolumeFacts): void {
-  for (const copy of draft.copies("StorageClass.storage.k8s.io")) translateClass(copy);
+  for (const copy of draft.copies("StorageClass.storage.k8s.io")) translateClass(draft, copy);
   for (const claim of draft.objects("PersistentVolumeClaim")) {
     draft.enable("storage");
     removeBinding(claim);
@@ -123,12 +124,19 @@ function removeBinding({ metadata: { annotations = {} } }: KubeObject): void {
     if (key.includes("kubernetes.io/") && bindingAnnotation.test(key)) delete annotations[key];
 }
 
-function translateClass({ object, notes }: Copy): void {
+/** The immutable fields stay, so that the user's manifest of the class still applies. */
+function translateClass(draft: Draft, { object, past, notes }: Copy): void {
   if (!localProvisioners.test(String(object["provisioner"]))) return;
-  notes.push(`provisions Trivet's local volumes${object["parameters"] ? ", without its parameters" : ""}`);
-  Object.assign(object, { provisioner: driverName, allowVolumeExpansion: true });
-  delete object["parameters"];
+  notes.push("provisions Trivet's local volumes");
+  object.metadata.annotations = { ...object.metadata.annotations, [adoptedClassAnnotation]: "true" };
+  object["allowVolumeExpansion"] = true;
   delete object["allowedTopologies"];
+  if (Object.keys(object["parameters"] ?? {}).length > 0)
+    draft.report(
+      [past],
+      "The parameters of these StorageClasses have no effect, so their volumes are not stored on the disk that they name.",
+      'Place the copies with "--volume-parameter directory=PATH". For new PVCs, create a class with that parameter.',
+    );
 }
 
 export function isWithin(path: string, directory: string): boolean {

@@ -14,6 +14,7 @@ import type { Draft } from "./draft.ts";
 import { dataOf } from "./inventory.ts";
 import type { Inventory } from "./inventory.ts";
 import type { Copy } from "./plan.ts";
+import type { Selection } from "./selection.ts";
 
 /** Paths whose content every node provides. */
 const systemPaths =
@@ -26,7 +27,7 @@ const interimConditions = new Map([
   ["Failed", "FailureTarget"],
 ]);
 
-export function translateWorkloads(draft: Draft, timeZone: string | undefined): void {
+export function translateWorkloads(draft: Draft, selection: Selection, timeZone: string | undefined): void {
   for (const copy of draft.copies("Job.batch")) translateJob(draft, copy);
   for (const copy of draft.copies("Pod")) preparePod({ ...copy, notes: [] });
   // The writer resumes a CronJob after it has restored the time of its last run.
@@ -40,9 +41,13 @@ export function translateWorkloads(draft: Draft, timeZone: string | undefined): 
     'Install the runtime on Trivet\'s nodes, and add its handler to "runtimes" in /etc/trivet/config.yaml.',
   );
   draft.report(
-    draft.plan.copies
-      .map(({ past }) => past)
-      .filter((each) => k3sOwnerOf(each, "Addon") && !isControlled(each) && each.kind !== "RuntimeClass"),
+    draft.source.objects.filter(
+      (each) =>
+        draft.copyOf(each) &&
+        k3sOwnerOf(each, "Addon") &&
+        !isControlled(each) &&
+        !selection.componentOf(each),
+    ),
     "These objects are copied, but Trivet does not watch their files in /var/lib/rancher/k3s/server/manifests.",
     'Move your files out of that directory. Apply later changes with kubectl, or list the files in "custom-addons".',
   );

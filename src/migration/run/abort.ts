@@ -20,13 +20,14 @@ import { revertMigration } from "#migration/objects/revert.ts";
 import { withSourceClient } from "#migration/objects/source-client.ts";
 import { barrierOwner } from "#migration/pause/barrier.ts";
 import { resumeWorkloads } from "#migration/pause/pause.ts";
-import type { Problem } from "#migration/plan/plan.ts";
+import type { Distribution, Problem } from "#migration/plan/plan.ts";
 import { removeDataDirectory } from "#ops/reset/data-directory.ts";
 import { removeAllButData, shutDownGracefully } from "#ops/reset/shut-down.ts";
 import { stopPods } from "#ops/reset/stop-pods.ts";
 import type { AddonTeardown } from "#ops/reset/stop-pods.ts";
 import { findNode } from "#ops/service/process-control.ts";
 import { markSuperseded } from "#ops/service/superseded.ts";
+import { removeMicrok8sCommand } from "#release/tools/microk8s-command.ts";
 import { setClosedPorts } from "./comparison.ts";
 import {
   clusterIdOf,
@@ -138,12 +139,18 @@ async function removeObjects(migration: Migration): Promise<boolean> {
   return true;
 }
 
+function startDistribution(distribution: Distribution): Promise<void> {
+  // Trivet's command hides the snap's.
+  if (distribution === "microk8s") removeMicrok8sCommand();
+  return returnMachine(installationOf(distribution)!);
+}
+
 async function resumeSource(migration: Migration): Promise<void> {
   const { state, timeoutMs } = migration;
   if (state.isSameMachine && hasReached(state, "release")) {
     const installation = installationOf(state.distribution)!;
     await step(migration, `starting ${installation.title}`, async () => {
-      await returnMachine(installation);
+      await startDistribution(state.distribution);
       await retry(() => withSource(migration, barrierOwner), { timeoutMs, intervalMs: 500 });
     });
   }
@@ -219,8 +226,8 @@ async function abortWithoutState(request: MigrationRequest): Promise<void> {
     "This node has no record of a migration. Are the source's applications stopped in every other cluster?",
     `${refusal}: this node has no record of a migration, so make sure that no other cluster runs the source's applications`,
   );
-  if (installation && !hasNode)
-    await step(request, `starting ${installation.title}`, () => returnMachine(installation));
+  if (isLocalSource(from) && installation && !hasNode)
+    await step(request, `starting ${installation.title}`, () => startDistribution(from));
   await withSourceClient({ path, context: options.context }, async (source) => {
     const sourceId = await retry(() => clusterIdOf(source), {
       timeoutMs: installation ? request.timeoutMs : 0,

@@ -12,12 +12,12 @@ import type { Difference } from "#migration/compare/differences.ts";
 import { observe } from "#migration/compare/observe.ts";
 import type { Vantage } from "#migration/compare/observe.ts";
 import { balancerAddresses } from "#migration/compare/probes.ts";
-import type { Observation, Probe } from "#migration/compare/probes.ts";
+import type { Observation, Probe } from "#migration/compare/observation.ts";
 import { thisMachine } from "#migration/hosts/handover.ts";
 import { HostError } from "#migration/hosts/host.ts";
 import type { Host } from "#migration/hosts/host.ts";
 import { amendOptions } from "#migration/objects/copier.ts";
-import { nameOf } from "#migration/plan/inventory.ts";
+import { internalAddressesOf, nameOf } from "#migration/plan/inventory.ts";
 import { isMigratedFrom } from "#migration/plan/marks.ts";
 import { formatName, sanitize, section } from "#migration/plan/report.ts";
 import { formatCount } from "#ops/undo/plan/step.ts";
@@ -143,9 +143,7 @@ async function vantageOf(
   const all = (await client.list<Service>(services)).items;
   const places = new Set(probes.map((each) => ("place" in each ? each.place : undefined)));
   const addresses = [
-    ...(await client.list<Node>(nodes)).items
-      .flatMap(({ status }) => status?.addresses ?? [])
-      .flatMap(({ type, address }) => (type === "InternalIP" ? address : [])),
+    ...(await client.list<Node>(nodes)).items.flatMap(internalAddressesOf),
     ...all
       .filter((each) => isMigratedFrom(each, state.sourceId))
       .flatMap(balancerAddresses)

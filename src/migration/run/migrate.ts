@@ -134,6 +134,7 @@ function describeState({
   if (phase === "done")
     return [
       `The migration ${hasDifferences ? "has ended, with differences that you accepted" : "is complete"}. The source's applications are stopped, and the originals of the copied volumes are unchanged.`,
+      'Other machines need a new kubeconfig, from "trivet users add": the API has a new CA, and uses port 16443.',
       'To go back to the source, run "trivet migrate --abort".',
       "",
       ...removalAdvice(distribution, isSameMachine, uncopiedPaths),

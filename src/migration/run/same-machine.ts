@@ -10,7 +10,7 @@ import { installationOf, k3sRegistriesFile } from "#migration/hosts/distribution
 import { releaseMachine, requireReleasable } from "#migration/hosts/handover.ts";
 import { nameOf } from "#migration/plan/inventory.ts";
 import type { Distribution, MigrationPlan } from "#migration/plan/plan.ts";
-import { isWithin } from "#migration/plan/volumes.ts";
+import { directoryOf, isWithin } from "#migration/plan/volumes.ts";
 import { k3sRegistryHosts } from "#ops/config/k3s-registries.ts";
 import type { SettingsInput, Sources } from "#ops/config/sources.ts";
 import { requireCgroups, requireDisk } from "#ops/service/preflight.ts";
@@ -54,7 +54,7 @@ export async function checkThisMachine(migration: Migration, plan: MigrationPlan
       `the source runs on this machine, so the migration creates its own node, but ${dataDir} already has one: if you do not need it, remove it with "trivet reset"`,
     );
   await requireReleasable(installation);
-  requireSeparate(migration, [...installation.directories, ...plan.volumes.map(({ path }) => path)]);
+  requireSeparate(migration, [...installation.directories, ...volumeDirectoriesOf(plan)]);
   requireAbleToClosePorts(migration, readSettings(dataDir, state.options.config).all["service-proxy"]);
   requireCgroups();
   requireDisk(dataDir);
@@ -89,6 +89,11 @@ export async function startPhase(migration: Migration): Promise<void> {
       (text) => context.progress.line(text),
       () => installMicrok8sCommand(context.launcher, { hidesSnap: true }),
     );
+}
+
+/** Includes the volumes that stay in place. */
+function volumeDirectoriesOf({ copies }: MigrationPlan): string[] {
+  return copies.flatMap(({ past }) => directoryOf(past) ?? []);
 }
 
 /** Copies inside the source's directories would change its volumes, or be deleted by its uninstaller. */

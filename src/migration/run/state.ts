@@ -4,7 +4,7 @@ import { join } from "node:path";
 import * as v from "valibot";
 import { parseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
-import { observationSchema } from "#migration/compare/probes.ts";
+import { observationSchema } from "#migration/compare/observation.ts";
 
 /** The phases run in this order, and can be repeated. `release` and `start` do nothing in a move to other machines. */
 export const phases = ["copy", "stop", "sync", "release", "start", "write", "compare", "done"] as const;

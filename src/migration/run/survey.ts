@@ -6,7 +6,7 @@ import { readIdentity } from "#cluster/state/identity.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { errorMessage, FatalError, toError } from "#lib/base/errors.ts";
 import { planProbes } from "#migration/compare/probes.ts";
-import type { Probe } from "#migration/compare/probes.ts";
+import type { Probe } from "#migration/compare/observation.ts";
 import { freeSpaceAt, isVacant, measureBytes } from "#migration/data/directories.ts";
 import type { ImageTransfer } from "#migration/data/image-plan.ts";
 import { k3sRegistriesFile } from "#migration/hosts/distributions.ts";
@@ -36,6 +36,7 @@ export interface Survey {
   images: ImageTransfer[];
   /** The source's node from which settings and behavior are read. */
   server: Host | undefined;
+  /** Empty once the source has been observed. */
   probes: Probe[];
   /** Describes the distribution's settings that the new node gets. */
   imported: string[];
@@ -89,10 +90,8 @@ export async function surveyClusters(migration: Migration, source: ClusterSnapsh
   const images = (await surveyImages(migration, source, plan, sourceHosts).catch(block)) ?? [];
   if (state.isSameMachine) await checkThisMachine(migration, plan).catch(block);
   else if (state.distribution === "k3s" && sourceHosts[0]) await reportRegistries(plan, sourceHosts[0]);
-  const probes = planProbes(source, plan, {
-    isSameMachine: state.isSameMachine,
-    checksRoutes: !state.options.skipRouteChecks,
-  });
+  const scope = { isSameMachine: state.isSameMachine, checksRoutes: !state.options.skipRouteChecks };
+  const probes = state.phase === "copy" ? planProbes(source, plan, scope) : [];
   return { plan, hosts, images, server, probes, imported: describeImported(state), blockers };
 }
 
