@@ -10,7 +10,7 @@ import { assertMigrated, assertSourceDataUnchanged, assertSourceInService } from
 import { skipUnlessSource, SourceCluster } from "./source/cluster.ts";
 import { crd, manifest } from "./source/manifests.ts";
 import { runningContainers, startOrdering, watchSingletons } from "./source/observers.ts";
-import { readSourceData } from "./source/shop-state.ts";
+import { readObjects, readSourceData } from "./source/shop-state.ts";
 import type { Shop } from "./source/shop-state.ts";
 import { deployShop } from "./source/shop.ts";
 import { Target } from "./target.ts";
@@ -26,6 +26,7 @@ for (const distribution of ["k3s", "microk8s"] as const)
       let shop: Shop;
       let target: Target;
       let worker: string;
+      let sourceObjects: Shop["objects"] | undefined;
       const ontoOneNode = () => source.nodes.map(({ name }) => `--node=${name}=${target.host}`);
 
       before(async () => {
@@ -180,6 +181,7 @@ for (const distribution of ["k3s", "microk8s"] as const)
           ports: [{ port: 8099, targetPort: 8080 }],
         };
         await source.apply(manifest("v1 Service", "shop/pending", { spec }));
+        sourceObjects = await readObjects(source.kubectl);
         await target.killIn("copy");
         await target.assertRefuses([], /nothing was stopped; confirm with --yes/);
         assert.deepEqual(runningContainers(), containers);
@@ -235,7 +237,7 @@ for (const distribution of ["k3s", "microk8s"] as const)
         for (const host of [target.host, worker]) await source.lab.kill(host);
         await other.assertRefuses(["--abort"], /no record of a migration/);
         await other.migrate("--abort", "--yes");
-        await assertSourceInService({ ...shop, orders: [] });
+        await assertSourceInService({ ...shop, orders: [], objects: sourceObjects ?? shop.objects });
         await assertExtrasRun(source.kubectl);
       });
     },

@@ -18,7 +18,7 @@ export interface Vantage {
   /** The node whose loopback is probed, and which queries the DNS. Without one, those probes have no result. */
   host: Host | undefined;
   dnsAddress: string | undefined;
-  addressesOf(place: string): string[];
+  addressesOf(place: string, port: number): string[];
 }
 
 const timeoutMs = 3000;
@@ -53,7 +53,9 @@ export async function observe(probes: readonly Probe[], vantage: Vantage): Promi
         );
   const listeners = new Map<string, Promise<string | undefined>>();
   const listenerAt = (place: string, port: number): Promise<string | undefined> =>
-    listeners.getOrInsertComputed(`${place} ${port}`, () => findListener(vantage.addressesOf(place), port));
+    listeners.getOrInsertComputed(`${place} ${port}`, () =>
+      findListener(vantage.addressesOf(place, port), port),
+    );
 
   async function resultOf(probe: Probe): Promise<string | undefined> {
     if (probe.kind === "permission") return review(vantage.client, probe);

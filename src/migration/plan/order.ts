@@ -5,7 +5,7 @@
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { MutatingWebhook } from "#kube/kinds/types/admissionregistration-v1.d.ts";
-import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { Service, ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { isBuiltIn } from "#ops/undo/plan/catalog.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
@@ -52,7 +52,9 @@ export function batchesOf(all: readonly Copy[], stage: Stage): Batch[] {
     ...take((each) => !isAdmission(each) && matches(each)),
   ];
   return [
-    ...take((each) => routingTypes.test(typeOf(each))),
+    ...take((each) => routingTypes.test(typeOf(each)) && !isPendingBalancer(each)),
+    // These take any free address or port, so they must follow the Services that keep theirs.
+    ...take(isPendingBalancer),
     // A pod that is created before these webhooks work would lack its sidecars.
     ...takeWorkloads(({ metadata }) =>
       injectorServices.some((each) => each.metadata.namespace === metadata.namespace),
@@ -70,6 +72,13 @@ export function batchesOf(all: readonly Copy[], stage: Stage): Batch[] {
 /** Reports whether the object can reject or redirect API requests. */
 export function isAdmission(object: KubeObject): boolean {
   return stageOf({ action: "create", object }) === "admission-and-aggregation";
+}
+
+function isPendingBalancer(object: KubeObject): boolean {
+  const { spec, status } = object as Service;
+  return (
+    typeOf(object) === "Service" && spec?.type === "LoadBalancer" && !status?.loadBalancer?.ingress?.length
+  );
 }
 
 function isWorkload(object: KubeObject): boolean {

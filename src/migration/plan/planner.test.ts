@@ -483,6 +483,21 @@ test("sidecar injectors start first, and operators after their workloads", () =>
   );
 });
 
+test("a LoadBalancer Service without an address follows those that keep theirs", () => {
+  const spec = { type: "LoadBalancer" };
+  const status = { loadBalancer: { ingress: [{ ip: "192.0.2.7" }] } };
+  const { copies } = planFor([
+    make("Service a/pending", { spec }),
+    make("Service a/served", { spec, status }),
+  ]);
+  assert.deepEqual(
+    batchesOf(copies, "workloads").flatMap((batch) =>
+      "copies" in batch ? batch.copies.map(({ object }) => nameOf(object)).join() : [],
+    ),
+    ["served", "pending"],
+  );
+});
+
 test("a removal stops operators before it deletes their resources, and retains the data of new PVCs", () => {
   const copies = planFor([...operated, make("Namespace a")]).copies.map(({ object }) => object);
   let objects = [

@@ -11,7 +11,7 @@ import { findDifferences, formatDifference, restrictedPorts } from "#migration/c
 import type { Difference } from "#migration/compare/differences.ts";
 import { observe } from "#migration/compare/observe.ts";
 import type { Vantage } from "#migration/compare/observe.ts";
-import { balancerAddresses } from "#migration/compare/probes.ts";
+import { balancerAddresses, portOf } from "#migration/compare/probes.ts";
 import type { Observation, Probe } from "#migration/compare/observation.ts";
 import { thisMachine } from "#migration/hosts/handover.ts";
 import { HostError } from "#migration/hosts/host.ts";
@@ -133,7 +133,7 @@ async function compare(
   return differences;
 }
 
-/** A load balancer address that only Trivet has assigned counts as one of its nodes. */
+/** A load balancer address counts as one of the nodes for each port that the source did not have on it. */
 async function vantageOf(
   { state }: Migration,
   client: Client,
@@ -141,13 +141,11 @@ async function vantageOf(
   probes: readonly Probe[],
 ): Promise<Vantage> {
   const all = (await client.list<Service>(services)).items;
-  const places = new Set(probes.map((each) => ("place" in each ? each.place : undefined)));
-  const addresses = [
-    ...(await client.list<Node>(nodes)).items.flatMap(internalAddressesOf),
-    ...all
-      .filter((each) => isMigratedFrom(each, state.sourceId))
-      .flatMap(balancerAddresses)
-      .filter((each) => !places.has(each)),
+  const probed = new Set(probes.flatMap((each) => ("place" in each ? `${each.place} ${portOf(each)}` : [])));
+  const ofNodes = (await client.list<Node>(nodes)).items.flatMap(internalAddressesOf);
+  const ofBalancers = all.filter((each) => isMigratedFrom(each, state.sourceId)).flatMap(balancerAddresses);
+  const addressesAt = (port: number): string[] => [
+    ...new Set([...ofNodes, ...ofBalancers.filter((each) => !probed.has(`${each} ${port}`))]),
   ];
   const dns = all.find(
     ({ metadata }) => metadata.namespace === "kube-system" && metadata.name === "kube-dns",
@@ -156,7 +154,7 @@ async function vantageOf(
     client,
     host,
     dnsAddress: dns?.spec?.clusterIP,
-    addressesOf: (place) =>
-      place.startsWith("IPv") ? [...new Set(addresses)].filter((each) => familyOf(each) === place) : [place],
+    addressesOf: (place, port) =>
+      place.startsWith("IPv") ? addressesAt(port).filter((each) => familyOf(each) === place) : [place],
   };
 }
