@@ -3,6 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import { test } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { StatusError } from "#lib/base/errors.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { userTokenPrefix } from "#kube/contracts/users.ts";
@@ -61,4 +62,18 @@ test("a user's token is not cached, and its revocation closes the connection", a
   tokens.clear();
   await assert.rejects(authorizer.check(request("/metrics", { token })), { message: "Unauthorized" });
   await until(() => open.socket.destroyed, "the connection to close");
+});
+
+test("a review is repeated after a lost connection, and a token that cannot be reviewed is refused", async () => {
+  const { client } = fakeApiServer();
+  const failures = [new StatusError("ServiceUnavailable", "switched to another API server")];
+  const create: Client["create"] = (...args) =>
+    failures.length > 0 ? Promise.reject(failures.pop()!) : client.create(...args);
+  const authorizer = new AgentAuthorizer({ ...client, create }, systemClock, "node-a");
+  await authorizer.check(request("/metrics", { token: "known" }));
+  assert.deepEqual(failures, []);
+
+  authorizer.forgetReviews();
+  failures.push(new StatusError("Forbidden", "this node may not create TokenReviews"));
+  await assert.rejects(authorizer.check(request("/metrics", { token: "known" })), { code: 401 });
 });

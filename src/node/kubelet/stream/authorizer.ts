@@ -6,6 +6,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import type { CredentialLeases } from "#lib/async/credential-leases.ts";
+import { retry } from "#lib/async/wait.ts";
 import type { Credential } from "#lib/base/credential.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
@@ -55,6 +56,7 @@ const subresources: Readonly<Record<string, string[]>> = {
 /** Successful reviews are cached because metrics are scraped every few seconds. Revoked access lasts this long. */
 const cacheTtlMs = 120_000;
 const maxCacheEntries = 1000;
+const retryTimeoutMs = 4000;
 
 export class AgentAuthorizer {
   readonly #client: Client;
@@ -72,7 +74,12 @@ export class AgentAuthorizer {
 
   /** Throws a StatusError for the caller if the request is not allowed. */
   async check(request: IncomingMessage): Promise<void> {
-    const user = userFromCertificate(request.socket as TLSSocket) ?? (await this.#authenticateToken(request));
+    const user =
+      userFromCertificate(request.socket as TLSSocket) ??
+      // As upstream, a token that cannot be reviewed is refused.
+      (await this.#authenticateToken(request).catch((cause: unknown) => {
+        throw new StatusError("Unauthorized", "Unauthorized", { cause });
+      }));
     if (user === undefined) throw new StatusError("Unauthorized", "Unauthorized");
     connectionGuard.release(request.socket);
     // The API server is in this group, and must be able to serve logs before it can answer reviews.
@@ -141,7 +148,13 @@ export class AgentAuthorizer {
   async #reviewUncached(kind: keyof typeof reviews, spec: object): Promise<ReviewStatus> {
     const resource = reviews[kind];
     const review = { apiVersion: `${resource.group}/v1`, kind, metadata: {}, spec };
-    return (await this.#client.create<Review>(resource, review)).status ?? {};
+    // The transport repeats no POST when it switches to another API server, but a review has no side effects.
+    const { status } = await retry(() => this.#client.create<Review>(resource, review), {
+      clock: this.#clock,
+      timeoutMs: retryTimeoutMs,
+      retryOn: (error) => error instanceof StatusError && (error.code >= 500 || error.code === 429),
+    });
+    return status ?? {};
   }
 }
 
