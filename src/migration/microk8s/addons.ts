@@ -6,9 +6,11 @@ import type { ResourceName } from "#kube/client/types.ts";
 import { dnsSettingsName } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
+import type { ListedAddon } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import { poolSetting, setPool } from "#ops/setup/addresses/pool.ts";
 import { configMaps } from "#addons/manager/state.ts";
+import type { Chart } from "./addon-charts.ts";
 import { equivalents, splitAddonWord } from "./addon-names.ts";
 import type { AddonRequest } from "./addon-names.ts";
 
@@ -72,7 +74,6 @@ export async function applyAddonSettings(
     });
 }
 
-/** A chart that is already enabled stays as it is, because the user may have changed its version or values. */
 export async function toggleCharts(
   context: OperationContext,
   dataDir: string,
@@ -88,12 +89,24 @@ export async function toggleCharts(
     return;
   }
   const { planCustomAddon } = await import("#addons/installer/enable.ts");
-  const working = (await listAddons(dataDir)).filter(({ enabled, running }) => enabled && running);
-  for (const chart of charts(dataDir).filter(({ name }) => !working.some((each) => each.name === name))) {
+  for (const chart of missingCharts(charts(dataDir), await listAddons(dataDir))) {
     context.progress.line(`installing the chart ${chart.source} ${chart.version} from ${chart.repo} ...`);
     const plan = await planCustomAddon(context, dataDir, { ...chart, hooks: options.hooks });
     await plan.apply(options.timeoutMs);
   }
+}
+
+/** An enabled chart is never installed again, because the user may have changed its version or values. */
+export function missingCharts(charts: readonly Chart[], addons: readonly ListedAddon[]): Chart[] {
+  return charts.filter((chart) => {
+    const installed = addons.find(({ name, enabled }) => enabled && name === chart.name);
+    if (installed?.running === false)
+      throw new Error(
+        `the add-on "${chart.name}" is enabled, but ${installed.trouble ? `failing: ${installed.trouble}` : "still being applied"}; ` +
+          `follow it with "trivet status", or run "trivet disable ${chart.name}" to start over`,
+      );
+    return installed === undefined;
+  });
 }
 
 /** Returns the lines that tell the user what a request has done in Trivet's terms. */
