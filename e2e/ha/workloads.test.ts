@@ -135,6 +135,7 @@ describe("workloads on three nodes", { skip }, () => {
       assert.deepEqual([...new Set(events.match(/^\S+(?=.*exceeded quota)/gm))], names, events);
       return true;
     });
+    await lab.kubectl.ok(["wait", "--for=condition=ReplicaFailure", "-n", names[0]!, "deployment/many"]);
     const where = await lab.kubectl.ok([
       "get",
       "pods",

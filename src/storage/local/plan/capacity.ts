@@ -49,7 +49,7 @@ export const capacityController: Controller = {
   eventSource: driverName,
   triggers: [
     on(configMaps, allNodes, isAddonsConfigChange),
-    on(storageClasses, allNodes),
+    on(storageClasses, allNodes, (now, old) => localClasses([now ?? [], old ?? []].flat()).length > 0),
     on(nodes, self, nodeChanged),
     on(
       persistentVolumes,
