@@ -149,7 +149,7 @@ const readConfigMaps = new Set([
 ]);
 const readSecretTypes = new Set(["kubernetes.io/service-account-token", "bootstrap.kubernetes.io/token"]);
 
-/** Removes managedFields, and the data of ConfigMaps and Secrets that no controller reads. */
+/** Removes managedFields, and the large fields that no controller reads. */
 function stripUnusedFields(object: KubeObject): KubeObject {
   dropManagedFields(object);
   const kind = object.kind ?? "";
@@ -161,6 +161,7 @@ function stripUnusedFields(object: KubeObject): KubeObject {
     delete object["data"];
     delete object["binaryData"];
   }
+  if (kind === "CustomResourceDefinition") object["spec"] = {};
   if (kind === "Secret" && !readSecretTypes.has(String(object["type"]))) delete object["data"];
   return object;
 }
