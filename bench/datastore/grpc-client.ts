@@ -2,7 +2,8 @@
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import type { WireWatchResponse } from "#datastore/etcd/client-feed.ts";
 import type { WireRangeResponse } from "#datastore/etcd/client-messages.ts";
-import { loadServices } from "#datastore/etcd/definitions.ts";
+import { etcdMethod } from "#datastore/etcd/definitions.ts";
+import type { EtcdService } from "#datastore/etcd/definitions.ts";
 import type { Client } from "./client.ts";
 import { keyNotFound } from "./client.ts";
 import { GrpcChannel } from "./grpc-channel.ts";
@@ -15,8 +16,6 @@ export interface EtcdMemberStatus {
   appliedIndex: number;
 }
 
-const { KV, Watch, Maintenance } = loadServices();
-
 export class GrpcClient implements Client {
   readonly #channel: GrpcChannel;
 
@@ -25,12 +24,12 @@ export class GrpcClient implements Client {
   }
 
   async put(key: string, value: Uint8Array): Promise<void> {
-    await this.#call(KV, "Put", { key: Buffer.from(key), value });
+    await this.#call("KV", "Put", { key: Buffer.from(key), value });
   }
 
   async putAll(keys: string[], value: Uint8Array): Promise<void> {
     const success = keys.map((key) => ({ request_put: { key: Buffer.from(key), value } }));
-    await this.#call(KV, "Txn", { compare: [], success, failure: [] });
+    await this.#call("KV", "Txn", { compare: [], success, failure: [] });
   }
 
   async get(key: string): Promise<void> {
@@ -43,13 +42,13 @@ export class GrpcClient implements Client {
   }
 
   watch(prefix: string, onValue: (value: Uint8Array) => void): Promise<() => void> {
-    const { path, requestSerialize, responseDeserialize } = methodOf(Watch, "Watch");
+    const method = etcdMethod("Watch", "Watch");
     return new Promise((resolve, reject) => {
       const stream = this.#channel.stream(
-        path,
-        requestSerialize({ create_request: prefixRange(prefix) }),
+        method.path,
+        method.request.encode({ create_request: prefixRange(prefix) }),
         (message) => {
-          const { created, events } = responseDeserialize(message) as WireWatchResponse;
+          const { created, events } = method.response.decode(message) as WireWatchResponse;
           for (const { kv } of events) onValue(kv.value);
           if (created) resolve(() => stream.cancel());
         },
@@ -63,13 +62,13 @@ export class GrpcClient implements Client {
       header: { member_id: string };
       leader: string;
       raftAppliedIndex: string;
-    }>(Maintenance, "Status", {});
+    }>("Maintenance", "Status", {});
     return { memberId: header.member_id, leaderId: leader, appliedIndex: Number(raftAppliedIndex) };
   }
 
   /** Sends the RPC that `etcdctl move-leader` uses. */
   async moveLeader(targetId: string): Promise<void> {
-    await this.#call(Maintenance, "MoveLeader", { targetID: targetId });
+    await this.#call("Maintenance", "MoveLeader", { targetID: targetId });
   }
 
   close(): void {
@@ -77,21 +76,13 @@ export class GrpcClient implements Client {
   }
 
   #range(request: object): Promise<WireRangeResponse> {
-    return this.#call(KV, "Range", request);
+    return this.#call("KV", "Range", request);
   }
 
-  async #call<T>(service: Service, name: string, request: object): Promise<T> {
-    const { path, requestSerialize, responseDeserialize } = methodOf(service, name);
-    return responseDeserialize(await this.#channel.call(path, requestSerialize(request))) as T;
+  async #call<T>(service: EtcdService, name: string, request: object): Promise<T> {
+    const method = etcdMethod(service, name);
+    return method.response.decode(await this.#channel.call(method.path, method.request.encode(request))) as T;
   }
-}
-
-type Service = ReturnType<typeof loadServices>["KV"];
-
-function methodOf(service: Service, name: string): Service[string] {
-  const method = service[name];
-  if (method === undefined) throw new Error(`unknown gRPC method ${name}`);
-  return method;
 }
 
 function prefixRange(prefix: string): { key: Buffer; range_end: Buffer } {

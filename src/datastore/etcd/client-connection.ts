@@ -2,13 +2,17 @@
  * Sends gRPC calls to an etcd cluster. It uses one endpoint at a time and fails over to the next. Every call has a
  * deadline, and the number of concurrent calls is limited. Messages are opaque to this file.
  */
-import { isIP } from "node:net";
-import type { Socket } from "node:net";
-import * as grpc from "@grpc/grpc-js";
+import { connect, isIP } from "node:net";
+import { sleep } from "#lib/async/wait.ts";
 import { StatusError } from "#lib/base/errors.ts";
+import { stripBrackets } from "#lib/base/host-port.ts";
+import { GrpcChannel } from "#lib/grpc/channel.ts";
+import type { CallOptions } from "#lib/grpc/channel.ts";
+import { errorDetails, GrpcError } from "#lib/grpc/errors.ts";
 import { connectVerified } from "#lib/tls/connect.ts";
-import { clientError, failureReason, isNotSent, unreachableError } from "./client-errors.ts";
-import { loadServices } from "./definitions.ts";
+import { clientError, failureReason, unreachableError } from "./client-errors.ts";
+import { etcdMethod } from "./definitions.ts";
+import type { EtcdService } from "./definitions.ts";
 
 export interface ClientTls {
   /** The CA certificate in PEM format. Defaults to the system's CAs. */
@@ -19,7 +23,6 @@ export interface ClientTls {
 
 /** A read can be retried. A write has an unknown outcome if its response is lost. */
 export type CallKind = "read" | "write";
-type Services = ReturnType<typeof loadServices>;
 
 const timeoutMs = 10_000;
 const maxCalls = 8192;
@@ -28,10 +31,9 @@ export class EtcdConnection {
   /** The configured endpoints, as http(s)://HOST:PORT. */
   readonly endpoints: readonly string[];
   readonly #tls: ClientTls;
-  readonly #clients: grpc.Client[];
+  readonly #clients: GrpcChannel[];
   /** Clients for members that are not configured endpoints, by URL. Only health checks use them. */
-  readonly #healthClients = new Map<string, grpc.Client>();
-  readonly #services: Services = loadServices();
+  readonly #healthClients = new Map<string, GrpcChannel>();
   #endpointIndex = 0;
   #callsInFlight = 0;
   #closed = false;
@@ -44,7 +46,7 @@ export class EtcdConnection {
   }
 
   /** Makes a unary call. Rejects with the StatusErrors that `Backend` documents. */
-  async call<T>(service: keyof Services, method: string, request: object, kind: CallKind): Promise<T> {
+  async call<T>(service: EtcdService, method: string, request: object, kind: CallKind): Promise<T> {
     if (this.#callsInFlight >= maxCalls)
       throw new StatusError("TooManyRequests", "etcdserver: too many requests", {
         details: { retryAfterSeconds: 1 },
@@ -57,17 +59,17 @@ export class EtcdConnection {
         if (this.#closed) throw closedError();
         const index = this.#endpointIndex;
         try {
-          return await this.#callOnce<T>(this.#client(), service, method, request, deadline);
-        } catch (error) {
-          const failure = error as grpc.ServiceError;
-          const isRetryable =
-            failure.code === grpc.status.UNAVAILABLE && (kind === "read" || isNotSent(failure));
-          if (failure.code === grpc.status.UNAVAILABLE) {
+          const options = { timeoutMs: deadline - Date.now() };
+          return await this.#client().call<T>(etcdMethod(service, method), request, options);
+        } catch (failure) {
+          if (!(failure instanceof GrpcError)) throw failure;
+          const isRetryable = failure.code === "Unavailable" && (kind === "read" || !failure.wasSent);
+          if (failure.code === "Unavailable") {
             unreachable.set(this.endpoints[index] ?? "", failureReason(failure.details));
             this.#failOver(index);
           }
           if (isRetryable && attempts <= 2 * this.#clients.length && Date.now() <= deadline) {
-            if (attempts >= this.#clients.length) await delay(Math.min(50 * attempts, 500));
+            if (attempts >= this.#clients.length) await sleep(Math.min(50 * attempts, 500));
             continue;
           }
           throw isRetryable ? unreachableError(unreachable, failure) : clientError(failure, kind);
@@ -79,33 +81,31 @@ export class EtcdConnection {
   }
 
   /** Calls one specific member without retries. On failure, the error message contains only the reason. */
-  async callMember<T>(
-    url: string,
-    service: keyof Services,
-    method: string,
-    callTimeoutMs: number,
-  ): Promise<T> {
+  async callMember<T>(url: string, service: EtcdService, method: string, callTimeoutMs: number): Promise<T> {
     if (this.#closed) throw closedError();
     const index = this.endpoints.indexOf(url);
     const client = this.#clients[index] ?? this.#healthClients.get(url) ?? openClient(url, this.#tls);
     if (index < 0) this.#healthClients.set(url, client);
     try {
-      return await this.#callOnce<T>(client, service, method, {}, Date.now() + callTimeoutMs);
+      return await client.call<T>(etcdMethod(service, method), {}, { timeoutMs: callTimeoutMs });
     } catch (error) {
-      throw new Error(failureReason((error as grpc.ServiceError).details), { cause: error });
+      throw new Error(failureReason(errorDetails(error)), { cause: error });
     }
   }
 
   /**
-   * Opens a bidirectional stream to the current endpoint. A member that has lost its leader closes the stream. The
-   * caller handles stream errors, and can call `failOver`.
+   * Opens a stream to the current endpoint. A member that has lost its leader closes the stream. The caller handles
+   * errors, and can call `failOver`.
    */
-  stream(service: keyof Services, method: string): grpc.ClientDuplexStream<object, unknown> {
+  async stream(
+    service: EtcdService,
+    method: string,
+    request: object,
+    { onResponse, ...options }: CallOptions & { onResponse: (response: never) => void },
+  ): Promise<void> {
     if (this.#closed) throw closedError();
-    const { path, requestSerialize, responseDeserialize } = this.#method(service, method);
-    const requireLeader = new grpc.Metadata();
-    requireLeader.set("hasleader", "true");
-    return this.#client().makeBidiStreamRequest(path, requestSerialize, responseDeserialize, requireLeader);
+    const metadata = { hasleader: "true" };
+    await this.#client().stream(etcdMethod(service, method), request, onResponse, { ...options, metadata });
   }
 
   /** Switches to the next endpoint after a stream has failed. */
@@ -118,33 +118,8 @@ export class EtcdConnection {
     for (const client of [...this.#clients, ...this.#healthClients.values()]) client.close();
   }
 
-  #callOnce<T>(
-    client: grpc.Client,
-    service: keyof Services,
-    name: string,
-    request: object,
-    deadline: number,
-  ): Promise<T> {
-    const { path, requestSerialize, responseDeserialize } = this.#method(service, name);
-    return new Promise((resolve, reject) => {
-      client.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        request,
-        new grpc.Metadata(),
-        { deadline },
-        (error, response) => (error === null ? resolve(response as T) : reject(error)),
-      );
-    });
-  }
-
-  #client(): grpc.Client {
-    return this.#clients[this.#endpointIndex] as grpc.Client;
-  }
-
-  #method(service: keyof Services, name: string): grpc.MethodDefinition<object, unknown> {
-    return this.#services[service][name] as grpc.MethodDefinition<object, unknown>;
+  #client(): GrpcChannel {
+    return this.#clients[this.#endpointIndex] as GrpcChannel;
   }
 
   #failOver(index: number): void {
@@ -152,70 +127,20 @@ export class EtcdConnection {
   }
 }
 
-function openClient(endpoint: string, tls: ClientTls): grpc.Client {
+function openClient(endpoint: string, tls: ClientTls): GrpcChannel {
   const url = new URL(endpoint);
-  return new grpc.Client(`${url.hostname}:${url.port === "" ? "2379" : url.port}`, credentials(url, tls), {
+  const host = stripBrackets(url.hostname);
+  const address = { host, port: Number(url.port || 2379) };
+  const secure = { ...tls, ...address, servername: isIP(host) === 0 ? host : "", ALPNProtocols: ["h2"] };
+  return new GrpcChannel({
+    connect: () => (url.protocol === "http:" ? connect(address) : connectVerified(secure)).setNoDelay(),
+    origin: url.origin,
+    maxResponseBytes: 2 ** 31,
     // By default, etcd limits how often clients may ping. This interval is within the limit.
-    "grpc.keepalive_time_ms": 10_000,
-    "grpc.keepalive_timeout_ms": 4000,
-    "grpc.max_receive_message_length": -1,
-    "grpc.max_send_message_length": -1,
-    "grpc.initial_reconnect_backoff_ms": 100,
-    "grpc.max_reconnect_backoff_ms": 2000,
+    keepAlive: { intervalMs: 10_000, timeoutMs: 4000 },
   });
-}
-
-function credentials(url: URL, tls: ClientTls): grpc.ChannelCredentials {
-  return url.protocol === "http:"
-    ? grpc.credentials.createInsecure()
-    : new VerifyingCredentials(hostOf(url), tls);
-}
-
-/** Replaces the library's TLS handshake, which leaves verification to OpenSSL. */
-class VerifyingCredentials extends grpc.ChannelCredentials {
-  readonly #host: string;
-  readonly #tls: ClientTls;
-
-  constructor(host: string, tls: ClientTls) {
-    super();
-    this.#host = host;
-    this.#tls = tls;
-  }
-
-  _isSecure(): boolean {
-    return true;
-  }
-
-  _equals(other: grpc.ChannelCredentials): boolean {
-    return other === this;
-  }
-
-  _createSecureConnector(): grpc.experimental.SecureConnector {
-    const host = this.#host;
-    const options = { ...this.#tls, host, servername: isIP(host) === 0 ? host : "", ALPNProtocols: ["h2"] };
-    return {
-      connect: (plain: Socket) =>
-        new Promise((resolve, reject) => {
-          const socket = connectVerified({ ...options, socket: plain });
-          socket.on("error", reject).once("secureConnect", () => resolve({ socket, secure: true }));
-        }),
-      waitForReady: () => Promise.resolve(),
-      getCallCredentials: () => grpc.credentials.createEmpty(),
-      destroy() {},
-    };
-  }
-}
-
-function hostOf(url: URL): string {
-  return url.hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
 function closedError(): StatusError {
   return new StatusError("ServiceUnavailable", "the datastore has been closed");
-}
-
-function delay(delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, delayMs);
-  });
 }

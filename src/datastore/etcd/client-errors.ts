@@ -1,41 +1,40 @@
 /** Translates gRPC errors from an external etcd into the errors of `Backend` (Trivet's key-value storage interface). */
-import * as grpc from "@grpc/grpc-js";
 import { StatusError, toError } from "#lib/base/errors.ts";
+import { GrpcError } from "#lib/grpc/errors.ts";
 import { leaseExistsError, leaseNotFoundError } from "#lib/backend/leases.ts";
 import { compactedError, futureRevisionError } from "#lib/backend/transaction.ts";
 
 /** If the connection breaks during a write, the outcome is unknown and the error is a Timeout. */
 export function clientError(error: unknown, kind: "read" | "write"): Error {
-  if (error instanceof StatusError) return error;
-  const { code, details } = error as grpc.ServiceError;
-  if (details === undefined) return toError(error);
+  if (!(error instanceof GrpcError)) return toError(error);
+  const { code, details, wasSent } = error;
   if (/required revision has been compacted/.test(details)) return compactedError();
   if (/required revision is a future revision/.test(details)) return futureRevisionError();
   if (/requested lease not found/.test(details)) return leaseNotFoundError();
   if (/lease already exists/.test(details)) return leaseExistsError();
   if (/request is too large/.test(details)) return new StatusError("RequestEntityTooLarge", details);
   switch (code) {
-    case grpc.status.INVALID_ARGUMENT:
-    case grpc.status.OUT_OF_RANGE:
-    case grpc.status.FAILED_PRECONDITION:
+    case "InvalidArgument":
+    case "OutOfRange":
+    case "FailedPrecondition":
       return new StatusError("BadRequest", details);
-    case grpc.status.NOT_FOUND:
+    case "NotFound":
       return new StatusError("NotFound", details);
-    case grpc.status.UNAUTHENTICATED:
-    case grpc.status.PERMISSION_DENIED:
+    case "Unauthenticated":
+    case "PermissionDenied":
       return new StatusError("Forbidden", `the external datastore denied access to this node: ${details}`);
-    case grpc.status.RESOURCE_EXHAUSTED:
+    case "ResourceExhausted":
       // A database over its quota rejects writes until an administrator acts, so an early retry would not help.
       return /space exceeded/.test(details)
         ? new StatusError("ServiceUnavailable", details)
         : new StatusError("TooManyRequests", details, { details: { retryAfterSeconds: 1 } });
-    case grpc.status.UNIMPLEMENTED:
+    case "Unimplemented":
       return new StatusError(
         "ServiceUnavailable",
         `the external datastore does not implement the etcd API: ${details}`,
       );
-    case grpc.status.UNAVAILABLE:
-      if (kind === "read" || isNotSent(error as grpc.ServiceError) || /etcdserver: no leader/.test(details))
+    case "Unavailable":
+      if (kind === "read" || !wasSent || /etcdserver: no leader/.test(details))
         return new StatusError(
           "ServiceUnavailable",
           `the external datastore is not responding: ${failureReason(details)}`,
@@ -44,11 +43,6 @@ export function clientError(error: unknown, kind: "read" | "write"): Error {
     default:
       return new StatusError("Timeout", "etcdserver: request timed out", { cause: error });
   }
-}
-
-/** Returns true if the request was never sent, because there was no connection. */
-export function isNotSent(error: grpc.ServiceError): boolean {
-  return /^(No connection established|Name resolution failed)/.test(error.details);
 }
 
 /** Creates the error for an unreachable cluster. `reasons` maps each endpoint to its failure. */
@@ -61,10 +55,10 @@ export function unreachableError(reasons: ReadonlyMap<string, string>, cause: un
   });
 }
 
-/** Translates a connection error of the gRPC library into a reason that tells the user what to check. */
+/** Translates a connection error into a reason that tells the user what to check. */
 export function failureReason(details: string): string {
   const known = knownReasons.find(([pattern]) => pattern.test(details));
-  if (known === undefined) return details.replace(/\s*Resolution note:\s*$/, "").trim();
+  if (known === undefined) return details;
   const [pattern, reason] = known;
   return reason + (pattern.exec(details)?.[1] ?? "");
 }
@@ -80,16 +74,16 @@ const knownReasons: readonly [RegExp, string][] = [
     /signed by unknown authority/,
     "the server certificate is signed by an unknown authority (check --datastore-ca)",
   ],
-  [/x509: (.*?)\.? *(?:Resolution note.*)?$/, "failed to verify the server certificate: "],
+  [/x509: (.*)/, "failed to verify the server certificate: "],
   [
     /wrong version number|packet length too long|EPROTO/,
     "the server does not use TLS (try http:// instead of https://)",
   ],
   [/ECONNREFUSED/, "connection refused"],
-  [/ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|Deadline exceeded|Last error: null/i, "no response"],
-  [/Name resolution failed|ENOTFOUND|EAI_AGAIN/, "failed to resolve the host name"],
+  [/ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|deadline exceeded|did not respond/, "no response"],
+  [/ENOTFOUND|EAI_AGAIN/, "failed to resolve the host name"],
   [
-    /Failed to connect|ECONNRESET|Connection dropped/,
+    /ECONNRESET|EPIPE|closed the connection|from server: EOF|Protocol error/,
     "the server closed the connection (if it requires TLS, use https:// instead of http://)",
   ],
 ];

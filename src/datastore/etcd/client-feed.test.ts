@@ -1,13 +1,16 @@
 import assert from "node:assert/strict";
-import { EventEmitter } from "node:events";
 import { test } from "node:test";
 import type { EtcdConnection } from "./client-connection.ts";
 import { Feed } from "./client-feed.ts";
 import { KeySpace } from "./client-messages.ts";
 
 test("the buffer keeps its capacity after it evicts a revision with several events", () => {
-  const stream = Object.assign(new EventEmitter(), { write() {} });
-  const connection = { stream: () => stream } as unknown as EtcdConnection;
+  let respond: (response: object) => void;
+  const stream: EtcdConnection["stream"] = (_service, _method, _request, options) => {
+    respond = (response) => options.onResponse(response as never);
+    return new Promise(() => {});
+  };
+  const connection = { stream } as EtcdConnection;
   const keys = new KeySpace("/trivet/");
   const feed = new Feed(connection, keys, {
     onChanges() {},
@@ -23,7 +26,7 @@ test("the buffer keeps its capacity after it evicts a revision with several even
       kv: { key: keys.wireKey(`/${index}`), value, mod_revision: String(revision) },
       prev_kv: null,
     }));
-    stream.emit("data", { events });
+    respond!({ events });
   }
   // Only the first revision had to leave the 32 MiB buffer.
   assert.equal(feed.oldest, 2);

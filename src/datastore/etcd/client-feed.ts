@@ -3,7 +3,6 @@
  * a disconnect. Recent events are buffered, so most watches of this node are served from memory; `client-history.ts`
  * reads older ones. If the watch cannot resume, the backend fails all of its own watches with an error.
  */
-import type { ClientDuplexStream } from "@grpc/grpc-js";
 import type { WatchEvent, WatchRequest } from "#lib/backend/backend.ts";
 import { inKeyRange, prefixEnd } from "#lib/backend/key-range.ts";
 import type { WatchHistory } from "#lib/backend/watch-hub.ts";
@@ -40,7 +39,7 @@ export class Feed implements WatchHistory {
   readonly #connection: EtcdConnection;
   readonly #keys: KeySpace;
   readonly #listener: FeedEvents;
-  #stream: ClientDuplexStream<object, unknown> | undefined;
+  #stream: AbortController | undefined;
   #buffer: WatchEvent[] = [];
   #bufferedBytes = 0;
   #oldest = 1;
@@ -86,7 +85,7 @@ export class Feed implements WatchHistory {
   close(): void {
     this.#closed = true;
     clearTimeout(this.#timer);
-    this.#stream?.cancel();
+    this.#stream?.abort();
   }
 
   events(request: WatchRequest, fromRevision: number, limit: number) {
@@ -104,20 +103,15 @@ export class Feed implements WatchHistory {
   #open(): void {
     if (this.#closed) return;
     clearTimeout(this.#timer);
-    const old = this.#stream;
+    this.#stream?.abort();
+    this.#stream = new AbortController();
     this.#fragments = [];
-    const stream = this.#connection.stream("Watch", "Watch");
-    this.#stream = stream;
-    old?.cancel();
-    stream.on("data", (response: WireWatchResponse) => {
-      if (stream === this.#stream) this.#onResponse(response);
-    });
-    const onClosed = (): void => {
-      if (stream === this.#stream) this.#onDisconnected();
-    };
-    stream.on("error", onClosed);
-    stream.on("end", onClosed);
-    stream.write(watchRequest(this.#keys, this.#revision + 1));
+    const { signal } = this.#stream;
+    const onResponse = (response: WireWatchResponse): void => this.#onResponse(response);
+    const onClosed = (): void => void (signal.aborted || this.#onDisconnected());
+    this.#connection
+      .stream("Watch", "Watch", watchRequest(this.#keys, this.#revision + 1), { onResponse, signal })
+      .then(onClosed, onClosed);
   }
 
   #onResponse(response: WireWatchResponse): void {
@@ -126,7 +120,7 @@ export class Feed implements WatchHistory {
       this.#retries = 0;
     }
     if (response.canceled) {
-      this.#stream?.cancel();
+      this.#stream?.abort();
       this.#stream = undefined;
       if (response.compact_revision !== "0") this.#listener.onLost("the missed events have been compacted");
       else this.#onDisconnected();

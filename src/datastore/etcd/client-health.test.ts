@@ -61,28 +61,27 @@ test("versions before 3.4 are rejected with the required version", () => {
 });
 
 test("connection errors say what to check, and endpoints are grouped by reason", () => {
-  const refused =
-    "No connection established. Last error: Error: connect ECONNREFUSED 127.0.0.1:2379. Resolution note: ";
+  const refused = "connection error: connect ECONNREFUSED 127.0.0.1:2379";
   assert.equal(failureReason(refused), "connection refused");
   assert.match(
     failureReason(
-      "No connection established. Last error: 40:error:0A000412:SSL routines:ssl3_read_bytes:ssl/tls alert bad certificate:...",
+      "connection error: 40:error:0A000412:SSL routines:ssl3_read_bytes:ssl/tls alert bad certificate:...",
     ),
     /rejected this node's certificate/,
   );
   assert.match(
     failureReason(
-      "No connection established. Last error: Error: tls: failed to verify certificate: x509: certificate signed by unknown authority",
+      "connection error: tls: failed to verify certificate: x509: certificate signed by unknown authority",
     ),
     /--datastore-ca/,
   );
   assert.match(
     failureReason(
-      "Last error: Error: tls: failed to verify certificate: x509: certificate is valid for 10.0.0.1, not 10.0.0.9. Resolution note: ",
+      "connection error: tls: failed to verify certificate: x509: certificate is valid for 10.0.0.1, not 10.0.0.9",
     ),
     /failed to verify the server certificate: certificate is valid for 10\.0\.0\.1, not 10\.0\.0\.9$/,
   );
-  assert.equal(failureReason("something else. Resolution note: "), "something else.");
+  assert.equal(failureReason("something else"), "something else");
   const reasons = new Map([
     ["https://a:2379", "connection refused"],
     ["https://b:2379", "no response"],

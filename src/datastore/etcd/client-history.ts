@@ -30,22 +30,14 @@ export function watchFromHistory(
   let joined: Watch | undefined;
   let ended = false;
   let fragments: WireEvent[] = [];
+  const stream = new AbortController();
   const end = (error: Error | undefined): void => {
     if (ended) return;
     ended = true;
-    stream.cancel();
+    stream.abort();
     sink.onEnd(error);
   };
-  const stream = connection.stream("Watch", "Watch");
-  stream.on("error", (error) => {
-    if (joined === undefined) end(clientError(error, "read"));
-  });
-  stream.on("end", () => {
-    if (joined === undefined)
-      end(clientError(new Error("the external datastore closed the watch stream"), "read"));
-  });
-  stream.on("data", (response: WireWatchResponse) => {
-    if (ended || joined !== undefined) return;
+  const onResponse = (response: WireWatchResponse): void => {
     if (response.canceled) {
       end(response.compact_revision === "0" ? new Error(response.cancel_reason) : compactedError());
       return;
@@ -65,10 +57,15 @@ export function watchFromHistory(
     if ("upTo" in next) upTo = next.upTo;
     else {
       joined = next;
-      stream.cancel();
+      stream.abort();
     }
-  });
-  stream.write(watchRequest(keys, request.fromRevision));
+  };
+  const onClosed = (error: unknown = new Error("the external datastore closed the watch stream")): void => {
+    if (joined === undefined) end(clientError(error, "read"));
+  };
+  connection
+    .stream("Watch", "Watch", watchRequest(keys, request.fromRevision), { onResponse, signal: stream.signal })
+    .then(onClosed, onClosed);
   return {
     cancel: () => {
       if (joined === undefined) end(undefined);

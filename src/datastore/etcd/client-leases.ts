@@ -1,6 +1,7 @@
 /** Implements the lease operations of Trivet's storage interface by calling the Lease service of an external etcd. */
 import type { Leases } from "#lib/backend/leases.ts";
 import { leaseNotFoundError } from "#lib/backend/leases.ts";
+import { GrpcError } from "#lib/grpc/errors.ts";
 import type { EtcdConnection } from "./client-connection.ts";
 import { clientError } from "./client-errors.ts";
 import type { KeySpace, WireHeader } from "./client-messages.ts";
@@ -62,22 +63,18 @@ export function clientLeases(connection: EtcdConnection, keys: KeySpace): Leases
 /** etcd renews leases only over a stream, so this opens a stream for a single request and response. */
 function renew(connection: EtcdConnection, id: string): Promise<number> {
   return new Promise((resolve, reject) => {
-    const stream = connection.stream("Lease", "LeaseKeepAlive");
-    const timer = setTimeout(() => {
-      reject(clientError({ code: 4, details: "no response" }, "write"));
-      stream.cancel();
-    }, renewTimeoutMs);
-    stream.on("data", ({ TTL }: { TTL: string }) => {
+    const stream = new AbortController();
+    const onResponse = ({ TTL }: { TTL: string }): void => {
       if (Number(TTL) > 0) resolve(Number(TTL));
       else reject(leaseNotFoundError());
-      stream.end();
-    });
-    stream.on("error", (error) => {
-      clearTimeout(timer);
+      stream.abort();
+    };
+    const onClosed = (error: unknown = new GrpcError("Unavailable", "the stream has ended")): void => {
+      if (stream.signal.aborted) return;
       connection.failOver();
       reject(clientError(error, "write"));
-    });
-    stream.on("end", () => clearTimeout(timer));
-    stream.write({ ID: id });
+    };
+    const options = { onResponse, signal: stream.signal, timeoutMs: renewTimeoutMs };
+    connection.stream("Lease", "LeaseKeepAlive", { ID: id }, options).then(onClosed, onClosed);
   });
 }

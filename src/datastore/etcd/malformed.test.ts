@@ -1,13 +1,14 @@
 /** Fuzzes the etcd API with malformed requests. A method may fail only with a typed error. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { ServiceDefinition } from "@grpc/grpc-js";
+import { loadSync } from "@grpc/proto-loader";
 import fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import { fuzzOptions } from "#lib/testing/fuzz.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { ProtobufError, WireReader } from "#lib/protobuf/reader.ts";
 import { Proto3Writer } from "#lib/protobuf/writer.ts";
-import { loadServices } from "./definitions.ts";
 import { kvService } from "./kv-service.ts";
 import { leaseService } from "./lease-service.ts";
 import { readTransaction } from "./requests.ts";
@@ -86,7 +87,8 @@ test("deeply nested transactions are rejected before the stack overflows", () =>
 });
 
 test("64-bit integers are encoded and decoded as the protobuf library does", () => {
-  const method = loadServices().Lease["LeaseGrant"];
+  const services = loadSync(`${import.meta.dirname}/rpc.proto`, { longs: String, defaults: true });
+  const method = (services["etcdserverpb.Lease"] as ServiceDefinition)["LeaseGrant"];
   const number = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
   fc.assert(
     fc.property(number, fc.maxSafeInteger(), (id, seconds) => {

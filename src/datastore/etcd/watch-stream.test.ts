@@ -1,11 +1,12 @@
 /** Tests the Watch service with a gRPC client, for details that etcdctl does not show. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { ClientDuplexStream } from "@grpc/grpc-js";
+import { Client, credentials } from "@grpc/grpc-js";
+import type { ServiceDefinition } from "@grpc/grpc-js";
+import { loadSync } from "@grpc/proto-loader";
 import type { Backend } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { until } from "#lib/testing/until.test-support.ts";
-import { EtcdConnection } from "./client-connection.ts";
 import { serveApi } from "./etcd-api.test-support.ts";
 import { issueTls } from "./tls.test-support.ts";
 import type { ServedApi } from "./etcd-api.test-support.ts";
@@ -22,14 +23,30 @@ interface WatchResponse {
   events: { type: string; kv: { key: Buffer; mod_revision: string }; prev_kv: { value: Buffer } | null }[];
 }
 
+const services = loadSync(`${import.meta.dirname}/rpc.proto`, {
+  keepCase: true,
+  longs: String,
+  enums: String,
+  defaults: true,
+});
+const { path, requestSerialize, responseDeserialize } = (services["etcdserverpb.Watch"] as ServiceDefinition)[
+  "Watch"
+]!;
+
 describe("watch streams", () => {
   const backend: Backend = new MemoryBackend();
   let api: ServedApi;
-  let connection: EtcdConnection;
+  let connection: Client;
   before(async () => {
     const tls = await issueTls("127.0.0.1");
     api = await serveApi(backend, tls, { progressIntervalMs: 100 });
-    connection = new EtcdConnection([`https://127.0.0.1:${api.port}`], tls);
+    const secure = credentials.createSsl(Buffer.from(tls.ca), Buffer.from(tls.key), Buffer.from(tls.cert), {
+      checkServerIdentity: () => undefined,
+    });
+    connection = new Client(`127.0.0.1:${api.port}`, secure, {
+      "grpc.ssl_target_name_override": "localhost",
+      "grpc.max_receive_message_length": -1,
+    });
   });
   after(async () => {
     connection.close();
@@ -38,7 +55,7 @@ describe("watch streams", () => {
 
   class Stream {
     readonly responses: WatchResponse[] = [];
-    readonly #stream: ClientDuplexStream<object, unknown> = connection.stream("Watch", "Watch");
+    readonly #stream = connection.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
 
     constructor() {
       this.#stream.on("data", (response: WatchResponse) => this.responses.push(response));

@@ -121,10 +121,12 @@ export class WireReader {
     return new WireReader(this.#buffer, start, this.#offset);
   }
 
-  /** Appends the values of a repeated integer field, packed or not. */
-  numbers(into: number[]): void {
-    if (this.#wireType === varint) into.push(this.number());
-    else for (const value of this.message().packedVarints()) into.push(Number(BigInt.asIntN(64, value)));
+  /** Appends the values of a repeated integer field, packed or not. `read` reads one of them. */
+  numbers<T = number>(into: T[], read = (reader: WireReader) => reader.number() as T): void {
+    if (this.#wireType === varint) return void into.push(read(this));
+    const packed = this.message();
+    packed.#wireType = varint;
+    while (packed.#offset < packed.#end) into.push(read(packed));
   }
 
   /** Reads all remaining bytes as the content of a packed repeated field. */

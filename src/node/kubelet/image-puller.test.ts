@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { beforeEach, describe, test } from "node:test";
+import { GrpcError } from "#lib/grpc/errors.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
@@ -29,7 +30,7 @@ class FakeImages {
     this.controls.push(control);
     this.pulls++;
     await this.gate;
-    if (!this.registry.has(image)) throw Object.assign(new Error("x"), { code: 5, details: "not found" });
+    if (!this.registry.has(image)) throw new GrpcError("NotFound", "not found");
     this.present.add(image);
     return "sha256:1";
   }

@@ -5,7 +5,7 @@
 import { defaultSettings } from "#node/config/settings.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import type { ImportedImage } from "#kube/contracts/shared-images.ts";
-import { formatGrpcError } from "./cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import type { ImageAuth, RuntimeImage, SandboxConfig } from "./cri/messages.ts";
 import { backoffLeftMs, goDuration, nextBackoff } from "./plan/backoff.ts";
@@ -222,7 +222,7 @@ export class ImagePuller {
     } catch (error) {
       // The pod is terminating, which does not count as a failed pull.
       if (request.signal.aborted) throw error;
-      const text = formatGrpcError(error);
+      const text = errorMessage(error);
       const nowMs = this.#clock.nowMs();
       this.#failures.set(key, { ...nextBackoff(failure, nowMs), failedAtMs: nowMs, message: text });
       event("Warning", "Failed", `Failed to pull image ${JSON.stringify(image)}: ${text}`);

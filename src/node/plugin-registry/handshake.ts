@@ -1,6 +1,7 @@
 /** Implements the kubelet plugin registration handshake: GetInfo, then NotifyRegistrationStatus. */
 import { join } from "node:path";
-import { callOnce, formatGrpcError } from "#lib/host/grpc.ts";
+import { callOnce, methodOf } from "#lib/grpc/channel.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 
 export interface Plugin {
   /** For example "CSIPlugin" or "DRAPlugin". */
@@ -44,7 +45,7 @@ export async function registerPlugin(
   signal: AbortSignal,
 ): Promise<Plugin> {
   const call = <T>(method: string, request: object) =>
-    callOnce<T>(registrationService, socketPath, method, request, { limitMs: timeoutMs, signal });
+    callOnce<T>(socketPath, methodOf(registrationService, method), request, { timeoutMs, signal });
   const reject = async (reason: string): Promise<never> => {
     const error = `RegisterPlugin error -- ${reason}`;
     // A registrar exits when it receives a failure, often before it responds.
@@ -59,13 +60,13 @@ export async function registerPlugin(
   try {
     handler.validate(plugin);
   } catch (error) {
-    return reject(`plugin validation failed with err: ${formatGrpcError(error)}`);
+    return reject(`plugin validation failed with err: ${errorMessage(error)}`);
   }
   onRegister(() => handler.deregister(plugin));
   try {
     await handler.register(plugin);
   } catch (error) {
-    return reject(`plugin registration failed with err: ${formatGrpcError(error)}`);
+    return reject(`plugin registration failed with err: ${errorMessage(error)}`);
   }
   await call("NotifyRegistrationStatus", { pluginRegistered: true });
   return plugin;

@@ -3,7 +3,7 @@ import { rm } from "node:fs/promises";
 import { promisify } from "node:util";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import type { ServiceName } from "#lib/host/grpc.ts";
+import type { ServiceName } from "#lib/grpc/channel.ts";
 import { registrationService } from "./handshake.ts";
 import type { Plugin } from "./handshake.ts";
 

@@ -7,7 +7,7 @@ import type { FSWatcher } from "node:fs";
 import { lstat, mkdir, readdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock, Logger } from "#lib/base/ports.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { WorkQueue } from "#lib/async/work-queue.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { PluginHandlers } from "./handshake.ts";
@@ -58,7 +58,7 @@ export class PluginRegistry {
       const level = this.#queue.failures(path) === 1 ? "warn" : "debug";
       this.#options.logger[level]("failed to register plugin; will retry", {
         path,
-        error: formatGrpcError(error),
+        error: errorMessage(error),
       });
       throw error;
     }

@@ -1,7 +1,7 @@
 /**
  * Tracks the plugin devices, CPUs and memory allocated to each pod, from admission to termination and across restarts.
  */
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { PodObject } from "#kube/kinds/core/pod-columns.ts";
 import { allocate, containerRequestsOf } from "./allocator.ts";
 import type { Inventory } from "./allocator.ts";
@@ -100,7 +100,7 @@ export class AllocationManager {
         this.#context.saveSoon();
       }
       await plugin?.preStart(grant.ids).catch((cause: unknown) => {
-        throw new Error(`device plugin PreStartContainer rpc failed with err: ${formatGrpcError(cause)}`, {
+        throw new Error(`device plugin PreStartContainer rpc failed with err: ${errorMessage(cause)}`, {
           cause,
         });
       });
@@ -113,6 +113,6 @@ function rejectionFor(error: unknown): { reason: string; message: string } {
   if (error instanceof AdmissionError) return { reason: error.reason, message: error.message };
   return {
     reason: "UnexpectedAdmissionError",
-    message: `Allocate failed due to ${formatGrpcError(error)}, which is unexpected`,
+    message: `Allocate failed due to ${errorMessage(error)}, which is unexpected`,
   };
 }

@@ -1,5 +1,5 @@
 /** Allocates devices, CPUs and memory to the containers of a new pod. Either all allocations succeed or none does. */
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { PodObject } from "#kube/kinds/core/pod-columns.ts";
 import { hasPodLevelResources, qosClassOf } from "#kube/kinds/core/pod-requests.ts";
 import { isHugePages } from "#kube/kinds/core/resource-names.ts";
@@ -109,7 +109,7 @@ async function grantDevices(
   );
   const plugin = resources.pluginOf(name)!;
   const preferred = await plugin.prefer(choice, size).catch((cause: unknown) => {
-    throw new Error(`device plugin GetPreferredAllocation rpc failed with err: ${formatGrpcError(cause)}`, {
+    throw new Error(`device plugin GetPreferredAllocation rpc failed with err: ${errorMessage(cause)}`, {
       cause,
     });
   });

@@ -1,8 +1,7 @@
 /** A gRPC client for one registration of a device plugin. */
-import { Metadata } from "@grpc/grpc-js";
-import { callService, openService } from "#lib/host/grpc.ts";
-import type { Service } from "#lib/host/grpc.ts";
-import { watchStream, dedicatedConnection, services } from "./plugin-grpc.ts";
+import { methodOf, unixChannel } from "#lib/grpc/channel.ts";
+import type { GrpcChannel } from "#lib/grpc/channel.ts";
+import { watchStream, services } from "./plugin-grpc.ts";
 import type { Device, DeviceChoice } from "./plan/devices.ts";
 import type { DeviceAccess } from "./plan/allocation.ts";
 
@@ -14,24 +13,24 @@ const connectTimeoutMs = 10_000;
 const callTimeoutMs = 30_000;
 
 export class DevicePlugin {
-  readonly #service: Service;
+  readonly #channel: GrpcChannel;
   readonly #signal: AbortSignal;
   #options = { preStartRequired: false, getPreferredAllocationAvailable: false };
   #stop: (() => void) | undefined;
 
   constructor(socketPath: string, signal: AbortSignal) {
-    this.#service = openService(services.devicePlugin, socketPath, dedicatedConnection);
+    this.#channel = unixChannel(socketPath);
     this.#signal = signal;
   }
 
   /** Waits for the socket, because some plugins register shortly before they listen. */
   async connect(): Promise<void> {
-    const options = {
-      limitMs: connectTimeoutMs,
-      signal: this.#signal,
-      metadata: new Metadata({ waitForReady: true }),
-    };
-    this.#options = await callService(this.#service, "GetDevicePluginOptions", {}, options);
+    const options = { timeoutMs: connectTimeoutMs, signal: this.#signal, waitForReady: true };
+    this.#options = await this.#channel.call(
+      methodOf(services.devicePlugin, "GetDevicePluginOptions"),
+      {},
+      options,
+    );
   }
 
   /** Each call of `onList` receives the complete list of devices. */
@@ -46,7 +45,12 @@ export class DevicePlugin {
         })),
       );
     };
-    this.#stop = watchStream(this.#service, "ListAndWatch", onMessage, onEnd);
+    this.#stop = watchStream(
+      this.#channel,
+      methodOf(services.devicePlugin, "ListAndWatch"),
+      onMessage,
+      onEnd,
+    );
   }
 
   /** Returns the plugin's preferred devices, or an empty list if it has no preference. */
@@ -74,11 +78,12 @@ export class DevicePlugin {
 
   close(): void {
     this.#stop?.();
-    this.#service.close();
+    this.#channel.close();
   }
 
   #call<T>(method: string, request: object): Promise<T> {
     this.#signal.throwIfAborted();
-    return callService(this.#service, method, request, { limitMs: callTimeoutMs, signal: this.#signal });
+    const options = { timeoutMs: callTimeoutMs, signal: this.#signal };
+    return this.#channel.call(methodOf(services.devicePlugin, method), request, options);
   }
 }

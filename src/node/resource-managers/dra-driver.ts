@@ -1,10 +1,12 @@
 /** Connects to one instance of a DRA driver, and tracks the device health that it reports. */
-import { connectivityState } from "@grpc/grpc-js";
+import { backoffMs } from "#lib/base/backoff.ts";
 import type { Timer } from "#lib/base/ports.ts";
-import { callService, grpcCodeOf, formatGrpcError, openService } from "#lib/host/grpc.ts";
-import type { Service } from "#lib/host/grpc.ts";
+import { methodOf, unixChannel } from "#lib/grpc/channel.ts";
+import type { GrpcChannel, ServiceName } from "#lib/grpc/channel.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { grpcCodeOf } from "#lib/grpc/errors.ts";
 import type { Plugin } from "#node/plugin-registry/handshake.ts";
-import { watchStream, dedicatedConnection, services } from "./plugin-grpc.ts";
+import { watchStream, services } from "./plugin-grpc.ts";
 import type { ClaimedDevice } from "./checkpoint.ts";
 import type { HardwareContext } from "./context.ts";
 
@@ -29,17 +31,19 @@ export const driverServices = { "v1.DRAPlugin": services.driver, "v1beta1.DRAPlu
 const callTimeoutMs = 45_000;
 const defaultHealthTtlMs = 30_000;
 const rewatchDelayMs = 5_000;
+const redialBackoff = { initialMs: 100, maxMs: rewatchDelayMs };
 const maxMessageBytes = 1024;
 const maxTimerMs = 2 ** 31 - 1;
 
 export class DraDriver {
   readonly #context: HardwareContext;
-  readonly #service: Service;
-  readonly #healthService: Service;
+  readonly #service: ServiceName;
+  readonly #channel: GrpcChannel;
   /** Device health by POOL/DEVICE. */
   #health = new Map<string, Health & { expiresAtMs: number }>();
   #stopWatching: (() => void) | undefined;
   #rewatch: Timer | undefined;
+  #redial: Timer | undefined;
   #expiry: Timer | undefined;
   #closed = false;
 
@@ -47,26 +51,21 @@ export class DraDriver {
   constructor(context: HardwareContext, { endpoint, supportedVersions }: Plugin, onConnection: () => void) {
     this.#context = context;
     const [, service] = Object.entries(driverServices).find(([name]) => supportedVersions.includes(name))!;
-    this.#service = openService(service, endpoint, {
-      ...dedicatedConnection,
-      "grpc.max_reconnect_backoff_ms": rewatchDelayMs,
+    this.#service = service;
+    this.#channel = unixChannel(endpoint, {
+      onConnectionChange: () => {
+        if (this.#closed) return;
+        if (!this.isConnected) this.#reconnect(0);
+        onConnection();
+      },
     });
-    const channel = this.#service.getChannel();
-    this.#healthService = openService(services.driverHealth, endpoint, { channelOverride: channel });
-    const watchConnection = () => {
-      if (this.#closed) return;
-      channel.watchConnectivityState(channel.getConnectivityState(true), Infinity, () => {
-        watchConnection();
-        if (!this.#closed) onConnection();
-      });
-    };
-    watchConnection();
+    this.#channel.connect().catch(() => this.#reconnect(0));
     this.#watchHealth();
   }
 
   /** The socket's existence is not enough, because a killed driver leaves it behind. */
   get isConnected(): boolean {
-    return this.#service.getChannel().getConnectivityState(false) === connectivityState.READY;
+    return this.#channel.isConnected;
   }
 
   healthOf({ poolName, deviceName }: ClaimedDevice): Health | undefined {
@@ -82,14 +81,15 @@ export class DraDriver {
     const { signal } = this.#context;
     signal.throwIfAborted();
     type Response = { claims: Record<string, { devices?: ClaimedDevice[]; error: string } | null> };
-    const { claims } = await callService<Response>(
-      this.#service,
-      method,
-      { claims: [claim] },
-      { limitMs: callTimeoutMs, signal },
-    ).catch((cause: unknown) => {
-      throw new Error(`${method}: ${formatGrpcError(cause)}`, { cause });
-    });
+    const { claims } = await this.#channel
+      .call<Response>(
+        methodOf(this.#service, method),
+        { claims: [claim] },
+        { timeoutMs: callTimeoutMs, signal },
+      )
+      .catch((cause: unknown) => {
+        throw new Error(`${method}: ${errorMessage(cause)}`, { cause });
+      });
     const result = claims[claim.uid];
     if (result === undefined) throw new Error(`${method} skipped 1 ResourceClaims`);
     if (result?.error) throw new Error(`${method} failed for ResourceClaim ${claim.name}: ${result.error}`);
@@ -101,7 +101,16 @@ export class DraDriver {
     this.#stopWatching?.();
     this.#rewatch?.cancel();
     this.#expiry?.cancel();
-    this.#service.close();
+    this.#redial?.cancel();
+    this.#channel.close();
+  }
+
+  #reconnect(retries: number): void {
+    if (this.#closed) return;
+    this.#redial?.cancel();
+    this.#redial = this.#context.clock.setTimer(backoffMs(redialBackoff, retries), () => {
+      this.#channel.connect().catch(() => this.#reconnect(retries + 1));
+    });
   }
 
   #watchHealth(): void {
@@ -111,8 +120,8 @@ export class DraDriver {
         this.#rewatch = this.#context.clock.setTimer(rewatchDelayMs, () => this.#watchHealth());
     };
     this.#stopWatching = watchStream(
-      this.#healthService,
-      "NodeWatchResources",
+      this.#channel,
+      methodOf(services.driverHealth, "NodeWatchResources"),
       (report: Report) => this.#updateHealth(report),
       onEnd,
     );

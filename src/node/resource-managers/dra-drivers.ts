@@ -3,9 +3,8 @@
  * disconnected, its ResourceSlices are deleted, so that no pod is scheduled to devices that cannot be prepared.
  */
 import type { Timer } from "#lib/base/ports.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
 import type { Client } from "#kube/client/types.ts";
-import { StatusError } from "#lib/base/errors.ts";
+import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import type { Plugin, PluginHandler } from "#node/plugin-registry/handshake.ts";
 import { DraDriver, driverServices } from "./dra-driver.ts";
@@ -97,7 +96,7 @@ export class DraDrivers implements PluginHandler {
     } catch (error) {
       logger.warn("failed to delete the ResourceSlices of a disconnected DRA driver", {
         name,
-        error: formatGrpcError(error),
+        error: errorMessage(error),
       });
     }
     this.#wipeTimers.delete(name);

@@ -1,13 +1,13 @@
 /**
- * Serves gRPC to plugins and watches their streams, which the shared gRPC client does not cover. The server uses
+ * Names the plugins' gRPC services, serves the kubelet's, and watches the plugins' streams. The server uses
  * Trivet's own HTTP/2, because Go clients send the socket path as the authority, which Node's HTTP/2 rejects.
  */
 import type { Socket } from "node:net";
 import { join } from "node:path";
-import type { ClientReadableStream } from "@grpc/grpc-js";
-import { ProtoFile } from "#lib/protobuf/proto-file.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
-import type { Service, ServiceName } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { methodOf } from "#lib/grpc/channel.ts";
+import type { GrpcChannel, ServiceName } from "#lib/grpc/channel.ts";
+import type { ProtoMethod } from "#lib/protobuf/proto-file.ts";
 import type { Method } from "#lib/http2/grpc/call.ts";
 import { frameMessage } from "#lib/http2/grpc/message-reader.ts";
 import { routeCall } from "#lib/http2/grpc/route.ts";
@@ -28,26 +28,22 @@ export const services = {
   driverHealth: serviceName("dra-health.proto", "v1alpha1.DRAResourceHealth"),
 };
 
-/** Disables connection sharing, so that a plugin that restarts at the same path gets a new connection. */
-export const dedicatedConnection = { "grpc.use_local_subchannel_pool": 1 };
-
 /** Returns a connection handler for the service. Errors are returned with code Unknown, as Go servers do. */
 export function createGrpcHandler(
-  { file, name }: ServiceName,
+  service: ServiceName,
   handlers: Record<string, (request: never) => unknown>,
 ): (socket: Socket) => void {
-  const definition = new ProtoFile(file, { longs: Number }).service(name);
   const methods = new Map<string, Method>();
-  for (const [method, { path, requestDeserialize, responseSerialize }] of Object.entries(definition))
+  for (const [name, handle] of Object.entries(handlers)) {
+    const { path, request, response } = methodOf(service, name);
     methods.set(path, {
-      unary: async (request) =>
-        frameMessage(
-          responseSerialize((await handlers[method]!(requestDeserialize(request) as never)) ?? {}),
-        ),
+      unary: async (bytes) =>
+        frameMessage(response.encode((await handle(request.decode(bytes) as never)) ?? {})),
     });
+  }
   const settings = {
     maxMessageBytes: 1 << 16,
-    toStatus: (error: unknown) => ({ code: codes.unknown, details: formatGrpcError(error) }),
+    toStatus: (error: unknown) => ({ code: codes.unknown, details: errorMessage(error) }),
   };
   return (socket) => {
     const limits = { maxStreams: 100, streamWindowBytes: 1 << 17 };
@@ -61,26 +57,14 @@ export function createGrpcHandler(
  * cancelled.
  */
 export function watchStream(
-  service: Service,
-  method: string,
+  channel: GrpcChannel,
+  method: ProtoMethod,
   onMessage: (message: never) => void,
   onEnd: (error: unknown) => void,
 ): () => void {
-  const stream = (service[method] as unknown as (request: object) => ClientReadableStream<never>).call(
-    service,
-    {},
-  );
-  let isDone = false;
-  const end = (error?: unknown) => {
-    if (!isDone) onEnd(error ?? new Error("the stream has ended"));
-    isDone = true;
-  };
-  stream
-    .on("data", (message) => isDone || onMessage(message as never))
-    .on("error", end)
-    .on("end", end);
-  return () => {
-    isDone = true;
-    stream.cancel();
-  };
+  const watch = new AbortController();
+  const end = (error: unknown) =>
+    void (watch.signal.aborted || onEnd(error ?? new Error("the stream has ended")));
+  channel.stream(method, {}, onMessage, { signal: watch.signal }).then(end, end);
+  return () => watch.abort();
 }

@@ -4,7 +4,7 @@
  */
 import { basename, join } from "node:path";
 import type { Timer } from "#lib/base/ports.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { isExtendedResource } from "#kube/kinds/core/resource-names.ts";
 import type { Plugin, PluginHandler } from "#node/plugin-registry/handshake.ts";
 import type { HardwareContext } from "./context.ts";
@@ -95,7 +95,7 @@ export class PluginResources implements PluginHandler {
       signal.throwIfAborted();
     } catch (cause) {
       plugin.close();
-      throw new Error(`failed to get device plugin options: ${formatGrpcError(cause)}`, { cause });
+      throw new Error(`failed to get device plugin options: ${errorMessage(cause)}`, { cause });
     }
     state.resources.getOrInsert(name, 0);
     const resource = this.#resetResource(name);
@@ -109,7 +109,7 @@ export class PluginResources implements PluginHandler {
         this.#onChange();
       },
       (error) => {
-        logger.warn("device plugin disconnected", { resource: name, error: formatGrpcError(error) });
+        logger.warn("device plugin disconnected", { resource: name, error: errorMessage(error) });
         this.#resetResource(name);
         this.#onChange();
       },

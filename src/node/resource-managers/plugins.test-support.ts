@@ -1,11 +1,13 @@
 /** Provides a fake device plugin that behaves like NVIDIA's, and a fake DRA driver. */
 import { mkdirSync, watch } from "node:fs";
 import { join } from "node:path";
-import type { ServerWritableStream } from "@grpc/grpc-js";
-import { callService, openService } from "#lib/host/grpc.ts";
+import { promisify } from "node:util";
+import { Client, credentials } from "@grpc/grpc-js";
+import type { ServerWritableStream, ServiceDefinition } from "@grpc/grpc-js";
+import { loadSync } from "@grpc/proto-loader";
 import { serveOnSocket, serveRegistrar } from "#node/plugin-registry/plugin-server.test-support.ts";
 import type { PluginServer } from "#node/plugin-registry/plugin-server.test-support.ts";
-import { dedicatedConnection, services } from "./plugin-grpc.ts";
+import { services } from "./plugin-grpc.ts";
 import { driverServices } from "./dra-driver.ts";
 import type { DeviceAccess } from "./plan/allocation.ts";
 
@@ -108,11 +110,22 @@ export async function callKubelet<T>(
   request = {},
 ): Promise<T> {
   const path = join(directory, "kubelet.sock");
-  const service = openService(services[name], path, {
-    ...dedicatedConnection,
+  const { file, name: service } = services[name];
+  const definition = loadSync(file, { longs: String, enums: String, defaults: true })[
+    service
+  ] as ServiceDefinition;
+  const { path: rpc, requestSerialize, responseDeserialize } = definition[method]!;
+  const client = new Client(`unix://${path}`, credentials.createInsecure(), {
+    "grpc.use_local_subchannel_pool": 1,
     "grpc.default_authority": encodeURIComponent(path),
   });
-  return callService<T>(service, method, request, { limitMs: 60_000 }).finally(() => service.close());
+  try {
+    return (await promisify<unknown>((done) => {
+      client.makeUnaryRequest(rpc, requestSerialize, responseDeserialize, request, done);
+    })()) as T;
+  } finally {
+    client.close();
+  }
 }
 
 export interface FakeDriver extends PluginServer {

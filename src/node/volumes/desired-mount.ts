@@ -1,7 +1,7 @@
 /** Defines one pod's desired mount of a volume, with its preconditions, fsGroup handling and events. */
 import { mkdir, stat, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { ProcessError, describeExit } from "#lib/host/subprocess.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { selectsNode } from "#kube/kinds/core/node-selector.ts";
@@ -58,7 +58,7 @@ export async function applyFsGroup({ layout }: VolumeContext, desired: DesiredMo
     return;
   await runFileTask({ kind: "fsGroup", volume: desired.description.path, group, changePolicy }).catch(
     (cause: unknown) => {
-      throw new Error(`applyFSGroup failed for vol ${desired.spec.name}: ${formatGrpcError(cause)}`, {
+      throw new Error(`applyFSGroup failed for vol ${desired.spec.name}: ${errorMessage(cause)}`, {
         cause,
       });
     },
@@ -88,7 +88,7 @@ export function recordMountFailure(
       eventTarget("Pod", pod),
       "Warning",
       reason,
-      `${summary} for volume "${spec.name}" : ${error instanceof ProcessError ? describeExit(error.result) : formatGrpcError(error)}`,
+      `${summary} for volume "${spec.name}" : ${error instanceof ProcessError ? describeExit(error.result) : errorMessage(error)}`,
     );
   if (step === "expandInUse") return warn("VolumeResizeFailed", "NodeExpandVolume.NodeExpandVolume failed");
   const summary =

@@ -1,7 +1,7 @@
 /** Tracks the plugin volumes that each pod needs. It resolves each volume once, and reports when all are mounted. */
 import type { Volume } from "#kube/kinds/types/core-v1.d.ts";
 import { equalJson } from "#lib/base/json.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { WorkQueue } from "#lib/async/work-queue.ts";
 import type { VolumeContext } from "./context.ts";
 import { eventTarget } from "./objects.ts";
@@ -92,7 +92,7 @@ export class DesiredVolumes {
     const failures: string[] = [];
     for (const volume of unresolved(state))
       await this.#resolveOne(state, volume).catch(
-        (error: unknown) => void failures.push(formatGrpcError(error)),
+        (error: unknown) => void failures.push(errorMessage(error)),
       );
     if (this.#pods.get(uid) !== state) return;
     state.isResolving = failures.length > 0;

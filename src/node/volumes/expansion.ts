@@ -3,8 +3,7 @@
  * plugin to expand the file system, and writes the new capacity or the error to the PVC's status (KEP-1790).
  */
 import type { PersistentVolumeClaimStatus } from "#kube/kinds/types/core-v1.d.ts";
-import { StatusError } from "#lib/base/errors.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import type { VolumeContext } from "./context.ts";
 import { claims, eventTarget, persistentVolumes } from "./objects.ts";
@@ -76,7 +75,7 @@ export async function expandVolume(
       expansion.hasFailed && quantityValue(claim.spec.resources?.requests?.["storage"] ?? 0) !== sizeBytes;
     expansion.hasFailed = true;
     const state = errorKind === "infeasible" || isOutdated ? { state: "NodeResizeInfeasible" } : {};
-    await write({ ...state, failure: `failed to expand pvc with ${formatGrpcError(error)}` });
+    await write({ ...state, failure: `failed to expand pvc with ${errorMessage(error)}` });
     if (errorKind !== "inUse") throw error;
     return void (expansion.rejectedBytes = sizeBytes);
   }

@@ -4,7 +4,7 @@
  * methods are documented on `PluginVolumes`.
  */
 import { setMaxListeners } from "node:events";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { WorkQueue } from "#lib/async/work-queue.ts";
 import type { PluginHandler } from "#node/plugin-registry/handshake.ts";
 import type { VolumeContext } from "./context.ts";
@@ -203,7 +203,7 @@ export class NodeVolumes {
       if (!this.#abort.signal.aborted)
         this.#context.logger.warn("failed to reconcile volume; will retry", {
           key,
-          error: formatGrpcError(error),
+          error: errorMessage(error),
         });
       throw error;
     }

@@ -1,6 +1,6 @@
 /** Loads `NodeVolumes` on first use, so that a node without plugin volumes never loads it. */
 import { mkdir, readdir } from "node:fs/promises";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { PluginHandler } from "#node/plugin-registry/handshake.ts";
 import type { VolumeContext } from "./context.ts";
@@ -27,7 +27,7 @@ export class PluginVolumes {
     for (const directory of layout.shared)
       await mkdir(directory, { recursive: true, mode: 0o750 }).catch((error: unknown) =>
         logger.warn("failed to create volume directory; pods with PVCs will not start", {
-          error: formatGrpcError(error),
+          error: errorMessage(error),
         }),
       );
     if ((await readdir(layout.records).catch(ignoreErrorCodes("ENOENT")))?.length) await this.#load();
@@ -37,7 +37,7 @@ export class PluginVolumes {
   observe(node: Node): void {
     const { client, logger } = this.#context;
     const logFailure = (error: unknown) =>
-      logger.debug("failed to report the node's volumes; will retry", { error: formatGrpcError(error) });
+      logger.debug("failed to report the node's volumes; will retry", { error: errorMessage(error) });
     this.#node = node;
     this.#loaded?.observe(node);
     // An earlier process may have exited before it cleared volumesInUse.

@@ -1,6 +1,6 @@
 /** Selects the volumes of a pod that need a plugin, and resolves their PVCs. Error messages match upstream's. */
 import type { Volume } from "#kube/kinds/types/core-v1.d.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { claims, persistentVolumes } from "./objects.ts";
 import type { Claim, PersistentVolume, Pod } from "./objects.ts";
@@ -42,12 +42,9 @@ export async function resolveVolume(client: Client, pod: Pod, volume: Volume): P
   }
   const persistent = await resolvePvc(client, pod, claimName, volume.ephemeral !== undefined).catch(
     (cause: unknown) => {
-      throw new Error(
-        `error processing PVC ${pod.metadata.namespace}/${claimName}: ${formatGrpcError(cause)}`,
-        {
-          cause,
-        },
-      );
+      throw new Error(`error processing PVC ${pod.metadata.namespace}/${claimName}: ${errorMessage(cause)}`, {
+        cause,
+      });
     },
   );
   const { metadata, spec } = persistent.volume;
@@ -80,7 +77,7 @@ function claimNameOf(pod: Pod, { name, ephemeral, persistentVolumeClaim }: Volum
 async function resolvePvc(client: Client, pod: Pod, claimName: string, isEphemeral: boolean) {
   const { namespace, name: podName, uid } = pod.metadata;
   const fetchFailed = (subject: string) => (cause: unknown) => {
-    throw new Error(`failed to fetch ${subject} from API server: ${formatGrpcError(cause)}`, { cause });
+    throw new Error(`failed to fetch ${subject} from API server: ${errorMessage(cause)}`, { cause });
   };
   const claim = await client.get<Claim>(claims, namespace, claimName).catch(fetchFailed("PVC"));
   // With the finalizer, the PVC exists for as long as a pod uses it, so it must stay usable after a kubelet restart.

@@ -7,12 +7,11 @@ import { existsSync } from "node:fs";
 import { json } from "node:stream/consumers";
 import { setTimeout } from "node:timers/promises";
 import * as v from "valibot";
-import { formatGrpcError } from "#node/kubelet/cri/runtime-client.ts";
 import { digestsInArchive } from "#node/kubelet/images/archive-file.ts";
 import { LocalImages } from "#node/kubelet/image-sharing/local-images.ts";
 import { stageImage } from "#node/kubelet/image-sharing/staging.ts";
 import { requestKubelet } from "#node/kubelet/image-sharing/blob-transfer.ts";
-import { StatusError } from "#lib/base/errors.ts";
+import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import {
   beingCopied,
   catalogueSchema,
@@ -79,7 +78,7 @@ export async function shareImages(
       await stageImage(location, name, archiveDigests).catch((error: unknown): ShareOutcome => ({
         name,
         kind: "refused",
-        reason: formatGrpcError(error),
+        reason: errorMessage(error),
       })),
     );
   const state = await notifyKubelet(dataDir);

@@ -12,7 +12,8 @@ import {
   killShims,
   stopDaemon,
 } from "#node/kubelet/containerd/processes.ts";
-import { formatGrpcError, RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 import { removeCpuManagerState } from "#node/kubelet/hardware/cpu-manager-state.ts";
 import { AgentPaths, hostKubeletDir } from "#node/kubelet/paths.ts";
 import { stopSandboxes } from "#node/kubelet/shutdown/without-agent.ts";
@@ -72,7 +73,7 @@ async function stopAndUnmount(
   const networks = bundlesOf(paths).flatMap((bundle) => sharedNetworkOf(bundle) ?? []);
   if (findShims(paths.containerdSocket).length > 0)
     await stopThroughCri(paths, mode === "graceful", report).catch((error: unknown) =>
-      report(`failed to stop pods gracefully, killing them: ${formatGrpcError(error)}`),
+      report(`failed to stop pods gracefully, killing them: ${errorMessage(error)}`),
     );
   await stopDaemon(paths.containerd);
   await killContainers(paths, report);
@@ -113,7 +114,7 @@ async function stopThroughCri(paths: NodePaths, isGraceful: boolean, report: Rep
 async function killContainers(paths: NodePaths, report: Report): Promise<void> {
   const kills = bundlesOf(paths).map((bundle) =>
     deleteContainer(basename(bundle), killTimeoutMs).catch((error: unknown) =>
-      report(`failed to kill container ${basename(bundle)}: ${formatGrpcError(error)}`),
+      report(`failed to kill container ${basename(bundle)}: ${errorMessage(error)}`),
     ),
   );
   await Promise.all(kills);

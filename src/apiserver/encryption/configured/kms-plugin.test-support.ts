@@ -4,8 +4,12 @@
  */
 import { hash } from "node:crypto";
 import * as grpc from "@grpc/grpc-js";
+import { loadSync } from "@grpc/proto-loader";
 import type { WrappedKey } from "./kms-plugin.ts";
-import { kmsService } from "./kms-plugin.ts";
+
+const kmsService = loadSync(`${import.meta.dirname}/kms.proto`, { defaults: true })[
+  "v2.KeyManagementService"
+] as grpc.ServiceDefinition;
 
 export class TestPlugin {
   keyId = "first";

@@ -1,6 +1,8 @@
 /** A client for a KMS v2 plugin on a Unix socket. Every call has a deadline, and responses are validated before use. */
 import { randomUUID } from "node:crypto";
-import * as grpc from "@grpc/grpc-js";
+import { unixChannel } from "#lib/grpc/channel.ts";
+import type { GrpcChannel } from "#lib/grpc/channel.ts";
+import { GrpcError } from "#lib/grpc/errors.ts";
 import { ProtoFile } from "#lib/protobuf/proto-file.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 
@@ -17,27 +19,19 @@ export interface EncryptedObject extends WrappedKey {
 }
 
 const definitions = new ProtoFile(`${import.meta.dirname}/kms.proto`);
-export const kmsService = definitions.service("v2.KeyManagementService");
 export const encryptedObject = definitions.message<EncryptedObject>("v2.EncryptedObject");
 
 const maxFieldBytes = 1024;
 const maxAnnotationsBytes = 32 * 1024;
 
 export class KmsPlugin {
-  readonly #client: grpc.Client;
+  readonly #channel: GrpcChannel;
   readonly #timeoutMs: number;
 
   /** `endpoint`: unix:///PATH, or unix:///@NAME for an abstract socket. */
   constructor(endpoint: string, timeoutMs: number) {
     const path = decodeURIComponent(new URL(endpoint).pathname);
-    const target = path.startsWith("/@") ? `unix:\0${path.slice(2)}` : `unix:${path}`;
-    this.#client = new grpc.Client(target, grpc.credentials.createInsecure(), {
-      "grpc.default_authority": "localhost",
-      "grpc.enable_http_proxy": 0,
-      "grpc.use_local_subchannel_pool": 1,
-      "grpc.initial_reconnect_backoff_ms": 100,
-      "grpc.max_reconnect_backoff_ms": 1000,
-    });
+    this.#channel = unixChannel(path.startsWith("/@") ? `\0${path.slice(2)}` : path);
     this.#timeoutMs = timeoutMs;
   }
 
@@ -68,27 +62,16 @@ export class KmsPlugin {
   }
 
   close(): void {
-    this.#client.close();
+    this.#channel.close();
   }
 
-  #call<Result>(method: string, request: object): Promise<Result> {
-    const { path, requestSerialize, responseDeserialize } = kmsService[method]!;
-    const metadata = new grpc.Metadata({ waitForReady: true });
-    const options = { deadline: Date.now() + this.#timeoutMs };
-    return new Promise((resolve, reject) => {
-      this.#client.makeUnaryRequest(
-        path,
-        requestSerialize,
-        responseDeserialize,
-        request,
-        metadata,
-        options,
-        (error, response) =>
-          error === null
-            ? resolve(response as Result)
-            : reject(new Error(formatGoRpcError(error), { cause: error })),
-      );
-    });
+  async #call<Result>(name: string, request: object): Promise<Result> {
+    const method = definitions.method("v2.KeyManagementService", name);
+    try {
+      return await this.#channel.call(method, request, { timeoutMs: this.#timeoutMs, waitForReady: true });
+    } catch (error) {
+      throw error instanceof GrpcError ? new GrpcError(error.code, error.details.slice(0, 500)) : error;
+    }
   }
 }
 
@@ -114,13 +97,4 @@ function checkSize(field: string, sizeBytes: number): void {
   if (sizeBytes === 0) throw new Error(`${field} is empty`);
   if (sizeBytes > maxFieldBytes)
     throw new Error(`${field} is ${sizeBytes} bytes, which exceeds the max size of ${maxFieldBytes}`);
-}
-
-function formatGoRpcError({ code, details }: grpc.ServiceError): string {
-  const name = (grpc.status[code] ?? "UNKNOWN")
-    .toLowerCase()
-    .replaceAll(/(?:^|_)(.)/g, (_, first: string) => first.toUpperCase());
-  const description =
-    code === grpc.status.DEADLINE_EXCEEDED ? "context deadline exceeded" : details.slice(0, 500);
-  return `rpc error: code = ${name} desc = ${description}`;
 }

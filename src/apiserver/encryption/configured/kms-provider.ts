@@ -71,7 +71,7 @@ export class KmsProvider implements Provider {
     }
     const info = randomBytes(seedBytes);
     const data = Buffer.concat([info, encryptGcm(expand(writeSeed.seed, info), plain, key)]);
-    return encryptedObject.serialize({ ...writeSeed.wrapped, data, sourceType: sourceTypes.seed });
+    return encryptedObject.encode({ ...writeSeed.wrapped, data, sourceType: sourceTypes.seed });
   }
 
   decrypt(body: Buffer, key: string): Uint8Array | Promise<Uint8Array> {
@@ -163,7 +163,7 @@ export class KmsProvider implements Provider {
 }
 
 function decodeObject(body: Buffer): EncryptedObject {
-  const object = encryptedObject.deserialize(body);
+  const object = encryptedObject.decode(body);
   if (!Object.values(sourceTypes).includes(object.sourceType))
     throw new Error(`unknown encryptedDEKSourceType: ${object.sourceType}`);
   return checkWrappedKey(object);

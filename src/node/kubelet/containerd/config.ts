@@ -93,8 +93,14 @@ export async function containerdSetup(
     scripts,
     config,
     dropIns,
-    // Shims look for runc in PATH at each call, and so find it after Docker's package has replaced Debian's.
-    environment: { ...process.env, ...variables, PATH: parser === undefined ? path : `${wrappers}:${path}` },
+    environment: {
+      // From Go 1.21.6 on, this keeps transparent huge pages out of the heaps of containerd and its shims.
+      GODEBUG: "disablethp=1",
+      ...process.env,
+      ...variables,
+      // Shims look for runc in PATH at each call, and so find it after Docker's package has replaced Debian's.
+      PATH: parser === undefined ? path : `${wrappers}:${path}`,
+    },
     digest: createHash("sha256").update(JSON.stringify(inputs)).digest("hex"),
   };
 }

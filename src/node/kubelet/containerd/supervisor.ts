@@ -25,6 +25,7 @@ import { visibleMountsBelow } from "#lib/host/host-mounts.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { backoffMs } from "#lib/base/backoff.ts";
 import { waitUntil } from "#lib/async/wait.ts";
+import { withHugePages } from "#lib/host/transparent-huge-pages.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 
 export interface ContainerdOptions extends ContainerdSettings {
@@ -228,12 +229,15 @@ class Supervisor implements Containerd {
     await writeFile(join(dir, "started-with"), digest, { mode: 0o600 });
     const log = openSync(join(dir, "containerd.log"), "a");
     const [command, ...args] = [...(wrapper?.() ?? []), program, "--config", join(dir, "config.toml")];
-    const child = startProcess(command, args, {
-      env: environment,
-      detached: true,
-      stdio: ["ignore", log, log],
-      cwd: "/",
-    });
+    // Pods descend from containerd, and must get the host's setting.
+    const child = withHugePages(() =>
+      startProcess(command, args, {
+        env: environment,
+        detached: true,
+        stdio: ["ignore", log, log],
+        cwd: "/",
+      }),
+    );
     closeSync(log);
     let failure: Error | undefined;
     child.on("error", (error) => {

@@ -15,7 +15,7 @@ import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { execute } from "#lib/host/subprocess.ts";
 import { removeWithMounts } from "#node/volumes/mounts.ts";
 import { bundlesIn, deleteContainer, findDaemon, findShims, networkNamespacesInUse } from "./processes.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 
 export interface SweeperOptions {
@@ -66,7 +66,7 @@ export class OrphanSweeper {
       this.#timer = undefined;
       this.#sweep().catch((error: unknown) => {
         logger.debug("failed to clean up leaked containerd resources; will retry", {
-          error: formatGrpcError(error),
+          error: errorMessage(error),
         });
         this.sweepSoon();
       });
@@ -162,7 +162,7 @@ export class OrphanSweeper {
     await deleteContainer(id).catch((error: unknown) => {
       this.#options.logger.warn("failed to delete orphaned container", {
         id,
-        error: formatGrpcError(error),
+        error: errorMessage(error),
       });
     });
   }

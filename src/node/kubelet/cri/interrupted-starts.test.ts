@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { GrpcError } from "#lib/grpc/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { instance, viewOf } from "../plan/pod-fixture.test-support.ts";
 import { isInterrupted, undoInterruptedStartsOf } from "./interrupted-starts.ts";
@@ -32,7 +33,10 @@ test("a container of unknown state is undone only if it never had a status", () 
 
 test("a created container is not treated as failed while the runtime is unavailable", async () => {
   const view = () => viewOf([instance("main", { phase: "created" })]);
-  for (const error of [{ code: 14 }, { code: 2, details: "server is not initialized yet" }]) {
+  for (const error of [
+    new GrpcError("Unavailable", "EOF"),
+    new GrpcError("Unknown", "server is not initialized yet"),
+  ]) {
     const context = { cache: { view, refresh: () => Promise.reject(error) }, clock: systemClock };
     await assert.rejects(undoInterruptedStartsOf(context as never, "uid"), error);
   }

@@ -6,7 +6,8 @@
 import { retry } from "#lib/async/wait.ts";
 import type { AgentContext } from "../context.ts";
 import type { ContainerView } from "../plan/runtime-view.ts";
-import { formatGrpcError, isUnavailable } from "./runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { isUnavailable } from "./runtime-client.ts";
 
 type Context = Pick<AgentContext, "cache" | "clock" | "logger" | "runtime">;
 
@@ -52,7 +53,7 @@ export async function undoInterruptedStartsOf(
     if (isUnavailable(error)) throw error;
     logger.warn("failed to remove container after an interrupted start", {
       uid,
-      error: formatGrpcError(error),
+      error: errorMessage(error),
     });
   });
 }

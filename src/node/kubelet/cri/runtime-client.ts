@@ -4,11 +4,11 @@
  */
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
-import * as grpc from "@grpc/grpc-js";
 import * as v from "valibot";
 import { defaultSettings } from "#node/config/settings.ts";
-import { callServerStream, callService, grpcCodeOf, formatGrpcError, openService } from "#lib/host/grpc.ts";
-import type { Service } from "#lib/host/grpc.ts";
+import { methodOf, unixChannel } from "#lib/grpc/channel.ts";
+import type { CallOptions, GrpcChannel, ServiceName } from "#lib/grpc/channel.ts";
+import { errorDetails, grpcCodeOf } from "#lib/grpc/errors.ts";
 import { parseJson } from "#lib/base/validate.ts";
 import { noCapabilities } from "../plan/runtime-capabilities.ts";
 import type { RuntimeCapabilities } from "../plan/runtime-capabilities.ts";
@@ -39,17 +39,17 @@ const imageInfoSchema = v.object({
   imageSpec: v.nullish(v.object({ rootfs: v.object({ diff_ids: v.nullish(v.array(v.string())) }) })),
 });
 
+const criFile = join(import.meta.dirname, "cri.proto");
+const runtime = { file: criFile, name: "runtime.v1.RuntimeService" };
+const images = { file: criFile, name: "runtime.v1.ImageService" };
+
 export class RuntimeClient {
   /** The features that the runtime reported in the last call to `conditions`. */
   capabilities: RuntimeCapabilities = noCapabilities;
   wasNetworkReady = false;
   readonly socketPath: string;
-  #runtime: Service;
-  #images: Service;
-  #events: Service;
-  #containers: Service | undefined;
-  #tasks: Service | undefined;
-  #snapshots: Service | undefined;
+  readonly channel: GrpcChannel;
+  readonly #meter: AgentMeter | undefined;
   #snapshotter: Snapshotter | undefined;
   readonly #deadlineMs: () => number;
 
@@ -64,20 +64,19 @@ export class RuntimeClient {
   ) {
     this.#deadlineMs = deadlineMs;
     this.socketPath = socketPath;
-    this.#runtime = instrument(this.#open("cri.proto", "runtime.v1.RuntimeService"), meter);
-    this.#images = instrument(this.#open("cri.proto", "runtime.v1.ImageService"), meter);
-    this.#events = this.#open("containerd-events.proto", "containerd.services.events.v1.Events");
+    this.channel = unixChannel(socketPath);
+    this.#meter = meter;
   }
 
   version(): Promise<{ runtimeName: string; runtimeVersion: string; runtimeApiVersion: string }> {
-    return this.#call(this.#runtime, "Version", { version: "v1" }, 5_000);
+    return this.#call(runtime, "Version", { version: "v1" }, 5_000);
   }
 
   /** Returns RuntimeReady, NetworkReady and any runtime-specific conditions. */
   async conditions(): Promise<RuntimeCondition[]> {
     type Status = RuntimeCapabilities & { status: { conditions: RuntimeCondition[] } | null };
     const { status, runtimeHandlers, features } = await this.#call<Status>(
-      this.#runtime,
+      runtime,
       "Status",
       { verbose: false },
       5_000,
@@ -90,7 +89,7 @@ export class RuntimeClient {
 
   async runSandbox(config: SandboxConfig, runtimeHandler = ""): Promise<string> {
     const response = await this.#call<{ podSandboxId: string }>(
-      this.#runtime,
+      runtime,
       "RunPodSandbox",
       { config, runtimeHandler },
       // Like upstream, double the timeout, because this call also waits for the CNI plugin.
@@ -100,7 +99,7 @@ export class RuntimeClient {
   }
 
   async stopSandbox(podSandboxId: string): Promise<void> {
-    await this.#call(this.#runtime, "StopPodSandbox", { podSandboxId });
+    await this.#call(runtime, "StopPodSandbox", { podSandboxId });
   }
 
   async removeSandbox(podSandboxId: string): Promise<void> {
@@ -110,13 +109,13 @@ export class RuntimeClient {
   /** Returns undefined if the sandbox does not exist. */
   async sandboxStatus(podSandboxId: string): Promise<SandboxStatus | undefined> {
     const response = await ignoreNotFound(
-      this.#call<{ status: SandboxStatus }>(this.#runtime, "PodSandboxStatus", { podSandboxId }),
+      this.#call<{ status: SandboxStatus }>(runtime, "PodSandboxStatus", { podSandboxId }),
     );
     return response?.status;
   }
 
   async listSandboxes(labels: Record<string, string> = {}): Promise<Sandbox[]> {
-    const response = await this.#call<{ items: Sandbox[] }>(this.#runtime, "ListPodSandbox", {
+    const response = await this.#call<{ items: Sandbox[] }>(runtime, "ListPodSandbox", {
       filter: { labelSelector: labels },
     });
     return response.items;
@@ -127,7 +126,7 @@ export class RuntimeClient {
     config: ContainerConfig,
     sandboxConfig: SandboxConfig,
   ): Promise<string> {
-    const response = await this.#call<{ containerId: string }>(this.#runtime, "CreateContainer", {
+    const response = await this.#call<{ containerId: string }>(runtime, "CreateContainer", {
       podSandboxId,
       config,
       sandboxConfig,
@@ -136,19 +135,19 @@ export class RuntimeClient {
   }
 
   async startContainer(containerId: string): Promise<void> {
-    await this.#call(this.#runtime, "StartContainer", { containerId });
+    await this.#call(runtime, "StartContainer", { containerId });
   }
 
   /** Omitted resources are left unchanged. */
   async updateContainer(containerId: string, linux: LinuxResources): Promise<void> {
-    await ignoreNotFound(this.#call(this.#runtime, "UpdateContainerResources", { containerId, linux }));
+    await ignoreNotFound(this.#call(runtime, "UpdateContainerResources", { containerId, linux }));
   }
 
   /** Sends SIGTERM, then SIGKILL after the timeout. Resolves when the container has stopped. */
   async stopContainer(containerId: string, timeoutSeconds: number): Promise<void> {
     await ignoreNotFound(
       this.#call(
-        this.#runtime,
+        runtime,
         "StopContainer",
         { containerId, timeout: timeoutSeconds },
         this.#deadlineMs() + timeoutSeconds * 1000,
@@ -161,7 +160,7 @@ export class RuntimeClient {
   }
 
   async listContainers(labels: Record<string, string> = {}): Promise<RuntimeContainer[]> {
-    const response = await this.#call<{ containers: RuntimeContainer[] }>(this.#runtime, "ListContainers", {
+    const response = await this.#call<{ containers: RuntimeContainer[] }>(runtime, "ListContainers", {
       filter: { labelSelector: labels },
     });
     return response.containers;
@@ -170,7 +169,7 @@ export class RuntimeClient {
   /** Returns undefined if the container does not exist. */
   async containerStatus(containerId: string): Promise<RuntimeContainerStatus | undefined> {
     const response = await ignoreNotFound(
-      this.#call<{ status: RuntimeContainerStatus }>(this.#runtime, "ContainerStatus", { containerId }),
+      this.#call<{ status: RuntimeContainerStatus }>(runtime, "ContainerStatus", { containerId }),
     );
     return response?.status;
   }
@@ -178,20 +177,15 @@ export class RuntimeClient {
   /** A timeout of 0 selects the default. */
   async checkpointContainer(containerId: string, location: string, timeoutSeconds: number): Promise<void> {
     const timeout = timeoutSeconds || Math.ceil(this.#deadlineMs() / 1000);
-    await this.#call(
-      this.#runtime,
-      "CheckpointContainer",
-      { containerId, location, timeout },
-      timeout * 1000,
-    );
+    await this.#call(runtime, "CheckpointContainer", { containerId, location, timeout }, timeout * 1000);
   }
 
   async reopenLog(containerId: string): Promise<void> {
-    await this.#call(this.#runtime, "ReopenContainerLog", { containerId });
+    await this.#call(runtime, "ReopenContainerLog", { containerId });
   }
 
   /**
-   * Rejects with gRPC code DEADLINE_EXCEEDED if the command times out. If `signal` is given, it replaces the call's
+   * Rejects with gRPC code DeadlineExceeded if the command times out. If `signal` is given, it replaces the call's
    * deadline.
    */
   execSync(
@@ -202,7 +196,7 @@ export class RuntimeClient {
   ): Promise<{ stdout: Buffer; stderr: Buffer; exitCode: number }> {
     const limitMs = timeoutSeconds > 0 ? timeoutSeconds * 1000 + 2_000 : this.#deadlineMs();
     return this.#call(
-      this.#runtime,
+      runtime,
       "ExecSync",
       { containerId, cmd: command, timeout: timeoutSeconds },
       signal ?? limitMs,
@@ -218,7 +212,7 @@ export class RuntimeClient {
     stdout: boolean;
     stderr: boolean;
   }): Promise<string> {
-    return (await this.#call<{ url: string }>(this.#runtime, "Exec", request)).url;
+    return (await this.#call<{ url: string }>(runtime, "Exec", request)).url;
   }
 
   async attach(request: {
@@ -228,16 +222,15 @@ export class RuntimeClient {
     stdout: boolean;
     stderr: boolean;
   }): Promise<string> {
-    return (await this.#call<{ url: string }>(this.#runtime, "Attach", request)).url;
+    return (await this.#call<{ url: string }>(runtime, "Attach", request)).url;
   }
 
   async portForward(podSandboxId: string, ports: number[]): Promise<string> {
-    return (await this.#call<{ url: string }>(this.#runtime, "PortForward", { podSandboxId, port: ports }))
-      .url;
+    return (await this.#call<{ url: string }>(runtime, "PortForward", { podSandboxId, port: ports })).url;
   }
 
   async containerStats(): Promise<ContainerStats[]> {
-    const response = await this.#call<{ stats: ContainerStats[] }>(this.#runtime, "ListContainerStats", {
+    const response = await this.#call<{ stats: ContainerStats[] }>(runtime, "ListContainerStats", {
       filter: {},
     });
     if ((await this.snapshotter()) !== "native") return response.stats;
@@ -245,7 +238,7 @@ export class RuntimeClient {
   }
 
   async listImages(): Promise<RuntimeImage[]> {
-    return (await this.#call<{ images: RuntimeImage[] }>(this.#images, "ListImages", {})).images;
+    return (await this.#call<{ images: RuntimeImage[] }>(images, "ListImages", {})).images;
   }
 
   /** Returns undefined if the image is not on this node. */
@@ -253,7 +246,7 @@ export class RuntimeClient {
     // containerd would treat a name such as "db" as a prefix of an image ID.
     const image = /^[0-9a-f]{1,11}$/.test(name) ? `${name}:latest` : name;
     const response = await ignoreNotFound(
-      this.#call<{ image: RuntimeImage | null }>(this.#images, "ImageStatus", { image: { image } }),
+      this.#call<{ image: RuntimeImage | null }>(images, "ImageStatus", { image: { image } }),
     );
     return response?.image ?? undefined;
   }
@@ -276,12 +269,12 @@ export class RuntimeClient {
       ...(auth ? { auth } : {}),
       ...(sandboxConfig ? { sandboxConfig } : {}),
     };
-    const options = { metadata: inCriNamespace(lease), ...(signal && { signal }) };
-    return (await callService<{ imageRef: string }>(this.#images, "PullImage", request, options)).imageRef;
+    const options = { metadata: inCriNamespace(lease), signal };
+    return (await this.#callWith<{ imageRef: string }>(images, "PullImage", request, options)).imageRef;
   }
 
   async removeImage(image: string): Promise<void> {
-    await this.#call(this.#images, "RemoveImage", { image: { image } });
+    await this.#call(images, "RemoveImage", { image: { image } });
   }
 
   /**
@@ -306,10 +299,14 @@ export class RuntimeClient {
       snapshotter: await this.snapshotter(),
       filters: ['kind==active,name~="^[0-9a-f]{64}$"'],
     };
-    const parts = await callServerStream<Part>(this.#snapshotService(), "List", request, {
-      limitMs: this.#deadlineMs(),
-      metadata: inCriNamespace(),
-    });
+    const parts = await this.channel.collect<Part>(
+      methodOf(containerdService("Snapshots"), "List"),
+      request,
+      {
+        timeoutMs: this.#deadlineMs(),
+        metadata: inCriNamespace(),
+      },
+    );
     return parts
       .flatMap(({ info }) => info)
       .map(({ name, createdAt: { seconds, nanos } }) => ({
@@ -345,7 +342,7 @@ export class RuntimeClient {
   async imageFilesystem(): Promise<{ mountpoint: string; usedBytes: number; inodesUsed: number }> {
     const response = await this.#call<{
       imageFilesystems: ({ fsId: { mountpoint: string } | null } & ContainerStats["writableLayer"])[];
-    }>(this.#images, "ImageFsInfo", {});
+    }>(images, "ImageFsInfo", {});
     const first = response.imageFilesystems[0];
     return {
       mountpoint: first?.fsId?.mountpoint ?? "",
@@ -372,66 +369,74 @@ export class RuntimeClient {
 
   /** Whether containerd has a record of this sandbox or container. CRI lists a sandbox only once it has started. */
   async hasRecord(id: string): Promise<boolean> {
-    return (await ignoreNotFound(this.#callContainers("Get", { id }))) !== undefined;
+    return (await ignoreNotFound(this.#call(containerdService("Containers"), "Get", { id }))) !== undefined;
   }
 
   /** Returns false if containerd has no record of the process. */
   async hasExecExited(containerId: string, execId: string): Promise<boolean> {
-    const response = this.#callTasks<{ process: { status: string } }>("Get", { containerId, execId });
+    const response = this.#call<{ process: { status: string } }>(containerdService("Tasks"), "Get", {
+      containerId,
+      execId,
+    });
     return (await ignoreNotFound(response))?.process.status === "STOPPED";
   }
 
   /** Modifies the OCI spec of a container that has not been started. */
   async changeSpec(id: string, change: (spec: never) => void): Promise<void> {
-    const { container } = await this.#callContainers<{ container: { spec: { value: Buffer } } }>("Get", {
-      id,
-    });
+    const { container } = await this.#call<{ container: { spec: { value: Buffer } } }>(
+      containerdService("Containers"),
+      "Get",
+      {
+        id,
+      },
+    );
     const spec = JSON.parse(container.spec.value.toString(), preserveLargeIntegers) as never;
     change(spec);
     container.spec.value = Buffer.from(JSON.stringify(spec));
-    await this.#callContainers("Update", { container, updateMask: { paths: ["spec"] } });
+    await this.#call(containerdService("Containers"), "Update", {
+      container,
+      updateMask: { paths: ["spec"] },
+    });
   }
 
   /**
    * An interrupted start can leak a task that CRI does not track. CRI rejects the removal until that task is deleted.
    */
-  async #remove(containerId: string, method: string, request: unknown): Promise<void> {
+  async #remove(containerId: string, method: string, request: object): Promise<void> {
     try {
-      await ignoreNotFound(this.#call(this.#runtime, method, request));
+      await ignoreNotFound(this.#call(runtime, method, request));
     } catch (error) {
-      if ((error as grpc.ServiceError).code !== grpc.status.FAILED_PRECONDITION) throw error;
-      await ignoreNotFound(this.#callTasks("Delete", { containerId }));
-      await ignoreNotFound(this.#call(this.#runtime, method, request));
+      if (grpcCodeOf(error) !== "FailedPrecondition") throw error;
+      await ignoreNotFound(this.#call(containerdService("Tasks"), "Delete", { containerId }));
+      await ignoreNotFound(this.#call(runtime, method, request));
     }
   }
 
   async #imageInfo(image: string): Promise<v.InferOutput<typeof imageInfoSchema>> {
     const request = { image: { image }, verbose: true };
-    const { info } = await this.#call<{ info: { info?: string } }>(this.#images, "ImageStatus", request);
+    const { info } = await this.#call<{ info: { info?: string } }>(images, "ImageStatus", request);
     return parseJson(imageInfoSchema, info.info ?? "{}", `the status of image ${image}`);
   }
 
   #call<T>(
-    service: Service,
+    service: ServiceName,
     method: string,
-    request: unknown,
+    request: object,
     limit: number | AbortSignal = this.#deadlineMs(),
   ): Promise<T> {
-    const options = typeof limit === "number" ? { limitMs: limit } : { signal: limit };
-    return callService(service, method, request, { ...options, metadata: inCriNamespace() });
+    const options = typeof limit === "number" ? { timeoutMs: limit } : { signal: limit };
+    return this.#callWith(service, method, request, { ...options, metadata: inCriNamespace() });
   }
 
-  #callContainers<T>(method: string, request: object): Promise<T> {
-    this.#containers ??= this.#open(
-      "containerd-containers.proto",
-      "containerd.services.containers.v1.Containers",
+  /** Only CRI calls have metrics. */
+  #callWith<T>(service: ServiceName, method: string, request: object, options: CallOptions): Promise<T> {
+    const end = service.file === criFile ? this.#meter?.runtimeCall(method) : undefined;
+    const call = this.channel.call<T>(methodOf(service, method), request, options);
+    call.then(
+      () => end?.(false),
+      () => end?.(true),
     );
-    return this.#call(this.#containers, method, request);
-  }
-
-  #callTasks<T>(method: string, request: object): Promise<T> {
-    this.#tasks ??= this.#open("containerd-tasks.proto", "containerd.services.tasks.v1.Tasks");
-    return this.#call(this.#tasks, method, request);
+    return call;
   }
 
   async #parentUsage(key: string): Promise<SnapshotUsage> {
@@ -441,71 +446,49 @@ export class RuntimeClient {
 
   async #callSnapshots<T = { mounts: SnapshotMount[] }>(method: string, request: object): Promise<T> {
     const snapshotter = await this.snapshotter();
-    return this.#call(this.#snapshotService(), method, { snapshotter, ...request });
-  }
-
-  #snapshotService(): Service {
-    this.#snapshots ??= this.#open(
-      "containerd-snapshots.proto",
-      "containerd.services.snapshots.v1.Snapshots",
-    );
-    return this.#snapshots;
-  }
-
-  #open(file: string, name: string): Service {
-    return openService({ file: join(import.meta.dirname, file), name }, this.socketPath);
+    return this.#call(containerdService("Snapshots"), method, { snapshotter, ...request });
   }
 
   #watch(topics: string, onEvent: (envelope: Envelope) => void, onEnd: () => void): () => void {
-    const subscribe = this.#events["Subscribe"] as unknown as (
-      request: unknown,
-      metadata: grpc.Metadata,
-    ) => grpc.ClientReadableStream<Envelope>;
-    const stream = subscribe.call(this.#events, { filters: [`topic~="${topics}"`] }, inCriNamespace());
-    let ended = false;
-    const end = () => {
-      if (ended) return;
-      ended = true;
-      onEnd();
-    };
-    stream.on("data", onEvent);
-    stream.on("error", end);
-    stream.on("end", end);
-    return () => {
-      ended = true;
-      stream.cancel();
-    };
+    const watch = new AbortController();
+    const end = () => void (watch.signal.aborted || onEnd());
+    const options = { metadata: inCriNamespace(), signal: watch.signal };
+    this.channel
+      .stream(
+        methodOf(containerdService("Events"), "Subscribe"),
+        { filters: [`topic~="${topics}"`] },
+        onEvent,
+        options,
+      )
+      .then(end, end);
+    return () => watch.abort();
   }
 
   close(): void {
-    this.#runtime.close();
-    this.#images.close();
-    this.#events.close();
-    this.#containers?.close();
-    this.#tasks?.close();
-    this.#snapshots?.close();
+    this.channel.close();
   }
 }
 
+/** Names one of containerd's own services, such as "Snapshots". */
+export function containerdService(name: string): ServiceName {
+  const area = name.toLowerCase();
+  return {
+    file: join(import.meta.dirname, `containerd-${area}.proto`),
+    name: `containerd.services.${area}.v1.${name}`,
+  };
+}
+
 export function isNotFound(error: unknown): boolean {
-  return (error as { code?: number } | undefined)?.code === grpc.status.NOT_FOUND;
+  return grpcCodeOf(error) === "NotFound";
 }
 
 /** True if the runtime is down, or is listening but has not yet recovered its containers. */
 export function isUnavailable(error: unknown): boolean {
-  const { code, details } = (error ?? {}) as { code?: number; details?: string };
-  return code === grpc.status.UNAVAILABLE || details === "server is not initialized yet";
+  return grpcCodeOf(error) === "Unavailable" || errorDetails(error) === "server is not initialized yet";
 }
 
 export function isDeadlineExceeded(error: unknown): boolean {
-  return (error as { code?: number } | undefined)?.code === grpc.status.DEADLINE_EXCEEDED;
-}
-
-export { formatGrpcError };
-
-/** Returns the runtime's message without the gRPC prefix, as shown in a container status. */
-export function errorDetails(error: unknown): string {
-  return grpcCodeOf(error) === undefined ? formatGrpcError(error) : (error as { details: string }).details;
+  return grpcCodeOf(error) === "DeadlineExceeded";
 }
 
 /** A JSON reviver that preserves 64-bit integers, which occur in limits and seccomp masks. */
@@ -514,29 +497,8 @@ function preserveLargeIntegers(_: string, value: unknown, context?: { source: st
   return (JSON as unknown as { rawJSON(text: string): unknown }).rawJSON(context!.source);
 }
 
-export function inCriNamespace(lease?: string): grpc.Metadata {
-  const metadata = new grpc.Metadata();
-  metadata.set("containerd-namespace", "k8s.io");
-  if (lease !== undefined) metadata.set("containerd-lease", lease);
-  return metadata;
-}
-
-/** Adds metrics to a service that has only unary RPCs. RPC names are capitalized, unlike the client's own methods. */
-function instrument(service: Service, meter: AgentMeter | undefined): Service {
-  if (meter === undefined) return service;
-  for (const method of Object.keys(Object.getPrototypeOf(service) as object).filter((key) =>
-    /^[A-Z]/.test(key),
-  )) {
-    const original = service[method]!.bind(service);
-    service[method] = (request, metadata, options, callback) => {
-      const end = meter.runtimeCall(method);
-      return original(request, metadata, options, (error, response) => {
-        end(error !== null);
-        callback(error, response);
-      });
-    };
-  }
-  return service;
+export function inCriNamespace(lease?: string): Record<string, string> {
+  return { "containerd-namespace": "k8s.io", ...(lease !== undefined && { "containerd-lease": lease }) };
 }
 
 export async function ignoreNotFound<T>(promise: Promise<T>): Promise<T | undefined> {

@@ -11,7 +11,7 @@ import { readTopology } from "#node/resource-managers/host-topology.ts";
 import { cdiNames } from "#node/resource-managers/plan/cdi.ts";
 import { cpuQuotaAnnotation } from "../cri/labels.ts";
 import type { ContainerConfig } from "../cri/messages.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import type { Machine } from "../node/machine.ts";
 import type { AgentPaths } from "../paths.ts";
@@ -89,7 +89,7 @@ export class AgentHardware {
     try {
       return withAssignedResources(config, await this.managers.prepareContainer(pod, config.metadata.name));
     } catch (cause) {
-      throw new ContainerConfigError(formatGrpcError(cause), { cause });
+      throw new ContainerConfigError(errorMessage(cause), { cause });
     }
   }
 
@@ -135,7 +135,7 @@ export class AgentHardware {
       try {
         if (!this.#closed && this.managers.isPinning) await this.#pin();
       } catch (error) {
-        logger.warn("failed to move containers to the shared CPU pool", { error: formatGrpcError(error) });
+        logger.warn("failed to move containers to the shared CPU pool", { error: errorMessage(error) });
         if (!this.#closed) this.#retry = clock.setTimer(repinRetryMs, () => void this.#pinShared());
       }
     });
@@ -155,7 +155,7 @@ export class AgentHardware {
         () => this.#pinned.set(id, cpusetCpus),
         (error: unknown) => (failure ??= error),
       );
-    if (failure) throw new Error(formatGrpcError(failure));
+    if (failure) throw new Error(errorMessage(failure));
     this.managers.markPinned();
   }
 }

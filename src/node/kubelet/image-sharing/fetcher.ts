@@ -1,8 +1,7 @@
 /** Downloads an image's blobs from other nodes, one at a time, if the disk has enough free space. */
-import { StatusError, hasCode } from "#lib/base/errors.ts";
+import { errorMessage, StatusError, hasCode } from "#lib/base/errors.ts";
 import { beingCopied, imageReportOf } from "#kube/contracts/shared-images.ts";
 import type { Descriptor, ImportedImage } from "#kube/contracts/shared-images.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
 import { isNodeReady } from "../plan/node-status.ts";
 import type { Node } from "../types.ts";
 import type { BlobStore } from "./blob-store.ts";
@@ -75,7 +74,7 @@ export class Fetcher {
         if (signal.aborted || hasCode(error, "ENOSPC")) throw error;
         this.#failed.add(peer.name);
         isBusy ||= error instanceof StatusError && error.code === 429;
-        failures.push(`failed to copy from ${peer.name}: ${formatGrpcError(error)}`);
+        failures.push(`failed to copy from ${peer.name}: ${errorMessage(error)}`);
       }
     }
     // Keep the message stable: each new message causes another write to the Node.

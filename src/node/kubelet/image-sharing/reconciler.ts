@@ -5,7 +5,7 @@
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { beingCopied, nameTaken } from "#kube/contracts/shared-images.ts";
 import type { Catalogue, ImageReport, SharedImage } from "#kube/contracts/shared-images.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { Fetcher } from "./fetcher.ts";
 import type { Sources } from "./fetcher.ts";
 import type { LocalImage, LocalImages } from "./local-images.ts";
@@ -129,8 +129,8 @@ export class ImageReconciler {
         this.#states.set(image.id, await this.#install(image, record, roots.get(image.name)?.digest, signal));
       } catch (error) {
         if (signal.aborted) return;
-        this.#states.set(image.id, formatGrpcError(error).slice(0, 160));
-        failures.push(`${image.name}: ${formatGrpcError(error)}`);
+        this.#states.set(image.id, errorMessage(error).slice(0, 160));
+        failures.push(`${image.name}: ${errorMessage(error)}`);
       }
       if (
         image.architectures.includes(this.#options.architecture) &&

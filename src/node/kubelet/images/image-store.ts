@@ -1,12 +1,11 @@
 /** Accesses containerd's image records, blobs and unpacked layers, which CRI does not expose. */
 import { randomUUID } from "node:crypto";
 import { rm } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
-import { callServerStream, callService, openService } from "#lib/host/grpc.ts";
-import type { Service } from "#lib/host/grpc.ts";
+import { methodOf } from "#lib/grpc/channel.ts";
 import type { SnapshotMount } from "../cri/messages.ts";
-import { ignoreNotFound, inCriNamespace, RuntimeClient } from "../cri/runtime-client.ts";
+import { containerdService, ignoreNotFound, inCriNamespace, RuntimeClient } from "../cri/runtime-client.ts";
 import { containerdBlobs } from "../image-sharing/blob-store.ts";
 import type { BlobStore } from "../image-sharing/blob-store.ts";
 import { manifestsOf } from "../image-sharing/manifests.ts";
@@ -54,7 +53,6 @@ const unpackTimeoutMs = 30 * 60_000;
 export class ImageStore implements Disposable {
   readonly socket: string;
   readonly runtime: RuntimeClient;
-  readonly #services = new Map<ServiceName, Service>();
 
   constructor(socket: string) {
     this.socket = socket;
@@ -217,7 +215,6 @@ export class ImageStore implements Disposable {
 
   [Symbol.dispose](): void {
     this.runtime.close();
-    for (const service of this.#services.values()) service.close();
   }
 
   /** On an image's configuration, this label names the top layer and so protects all layers from garbage collection. */
@@ -259,23 +256,16 @@ export class ImageStore implements Disposable {
   }
 
   async #list<T>(service: ServiceName, request: object): Promise<T[]> {
-    const options = { limitMs: callTimeoutMs, metadata: inCriNamespace() };
-    const parts = await callServerStream<{ info: T[] }>(this.#service(service), "List", request, options);
+    const options = { timeoutMs: callTimeoutMs, metadata: inCriNamespace() };
+    const method = methodOf(containerdService(service), "List");
+    const parts = await this.runtime.channel.collect<{ info: T[] }>(method, request, options);
     return parts.flatMap(({ info }) => info);
   }
 
   #call<T>(service: ServiceName, method: string, request: object, lease?: string): Promise<T> {
-    const metadata = inCriNamespace(lease);
-    const limitMs = service === "Diff" ? unpackTimeoutMs : callTimeoutMs;
-    return callService(this.#service(service), method, request, { limitMs, metadata });
-  }
-
-  #service(name: ServiceName): Service {
-    const area = name.toLowerCase();
-    const file = join(import.meta.dirname, `../cri/containerd-${area}.proto`);
-    return this.#services.getOrInsertComputed(name, () =>
-      openService({ file, name: `containerd.services.${area}.v1.${name}` }, this.socket),
-    );
+    const timeoutMs = service === "Diff" ? unpackTimeoutMs : callTimeoutMs;
+    const options = { timeoutMs, metadata: inCriNamespace(lease) };
+    return this.runtime.channel.call(methodOf(containerdService(service), method), request, options);
   }
 }
 

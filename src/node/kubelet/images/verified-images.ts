@@ -2,7 +2,8 @@
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
-import { formatGrpcError, isUnavailable } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { isUnavailable } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import type { ImageSource } from "../pulls/transfers.ts";
 import { CorruptImageError, makeDurable } from "./durable-layers.ts";
@@ -55,7 +56,7 @@ export class VerifiedImages {
     } catch (error) {
       this.#checks.delete(id);
       if (isUnavailable(error)) throw error;
-      this.#logger.warn("failed to verify image", { name, error: formatGrpcError(error) });
+      this.#logger.warn("failed to verify image", { name, error: errorMessage(error) });
       // Layers unpacked by earlier releases are unmarked. A disk that is too full to verify them must not stop all pods
       // after an upgrade.
       return !(error instanceof CorruptImageError);

@@ -2,7 +2,7 @@
 import { nodeShutdownMessage } from "#kube/contracts/conditions.ts";
 import type { NodeStatus } from "#kube/kinds/types/core-v1.d.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { isNodeReady, nodeStatus, runtimeProblem } from "../plan/node-status.ts";
 import type { NodeFactsInput, NodeImage } from "../plan/node-status.ts";
 import type { Pressure } from "../plan/pressure.ts";
@@ -49,7 +49,7 @@ async function checkRuntime({ runtime, cache, cni }: AgentContext, wasReady: boo
   // Strip times from gRPC errors, because each new message would cause another Node update.
   const conditions = await runtime
     .conditions()
-    .catch((error: unknown) => formatGrpcError(error).replace(/ \(\d{4}-[^)]*\)| after [\d.]+s.*/g, ""));
+    .catch((error: unknown) => errorMessage(error).replace(/ \(\d{4}-[^)]*\)| after [\d.]+s.*/g, ""));
   // Like upstream, tolerate an outage of 30 s: containerd may be restarting, and containers keep running.
   if (typeof conditions === "string")
     return wasReady && cache.healthy
@@ -67,7 +67,7 @@ async function checkRuntime({ runtime, cache, cni }: AgentContext, wasReady: boo
 async function largestImages({ runtime, settings, logger }: AgentContext): Promise<NodeImage[] | undefined> {
   const { nodeStatusMaxImages } = settings.current;
   const list = await runtime.listImages().catch((error: unknown) => {
-    logger.warn("failed to list images", { error: formatGrpcError(error) });
+    logger.warn("failed to list images", { error: errorMessage(error) });
     return undefined;
   });
   return list

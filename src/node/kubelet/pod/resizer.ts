@@ -4,7 +4,7 @@
  */
 import type { AgentContext } from "../context.ts";
 import { linuxLimits, swapLimit } from "../cri/container-config.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { recoverAllocation, withAllocatedResources } from "../plan/allocation.ts";
 import type { PendingResize } from "../plan/allocation.ts";
 import { backoffLeftMs, nextBackoff } from "../plan/backoff.ts";
@@ -87,7 +87,7 @@ export class PodResizer {
       retryBackoff,
     );
     if (remainingMs > 0) return Math.ceil(remainingMs);
-    const error = await this.#applySteps(pod, view).catch(formatGrpcError);
+    const error = await this.#applySteps(pod, view).catch(errorMessage);
     // Another resize was accepted in the meantime.
     if (resize !== this.state.inProgress) return 0;
     this.#backoff = error ? nextBackoff(this.#backoff, clock.monotonicMs(), retryBackoff) : undefined;

@@ -1,6 +1,6 @@
 /** Prepares and unprepares the devices of a pod's ResourceClaims. Failures are recorded as events and rethrown. */
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { Pod } from "../types.ts";
 import { recordPodEvent } from "./events.ts";
 
@@ -8,7 +8,7 @@ export async function prepareClaims(context: AgentContext, pod: Pod, hasSandbox:
   try {
     await (await context.hardware.for(pod))?.managers.claims.prepare(pod, hasSandbox);
   } catch (error) {
-    const message = `Failed to prepare dynamic resources: prepare dynamic resources: ${formatGrpcError(error)}`;
+    const message = `Failed to prepare dynamic resources: prepare dynamic resources: ${errorMessage(error)}`;
     recordPodEvent(context, pod, "Warning", "FailedPrepareDynamicResources", message);
     throw error;
   }
@@ -19,7 +19,7 @@ export async function unprepareClaims(context: AgentContext, pod: Pod): Promise<
   try {
     await context.hardware.loaded?.managers.claims.unprepare(pod.metadata.uid ?? "");
   } catch (error) {
-    const message = `Failed to unprepare dynamic resources: ${formatGrpcError(error)}`;
+    const message = `Failed to unprepare dynamic resources: ${errorMessage(error)}`;
     if (pod.metadata.name)
       recordPodEvent(context, pod, "Warning", "FailedUnprepareDynamicResources", message);
     throw error;

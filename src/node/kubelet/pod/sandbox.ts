@@ -4,7 +4,6 @@ import { errorMessage } from "#lib/base/errors.ts";
 import type { StartInput } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
 import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { hugePagesFor } from "../hardware/huge-pages.ts";
 import { hostsFile, podDns, withinResolverLimits } from "../plan/dns-config.ts";
@@ -62,7 +61,7 @@ export async function prepareSandbox(
 export async function prepareVolumes(context: AgentContext, pod: Pod): Promise<PreparedVolumes> {
   const recordFailure = (message: string) => recordPodEvent(context, pod, "Warning", "FailedMount", message);
   await context.references.use(pod).catch((error: unknown) => {
-    recordFailure(`MountVolume.SetUp failed : ${formatGrpcError(error)}`);
+    recordFailure(`MountVolume.SetUp failed : ${errorMessage(error)}`);
     throw error;
   });
   const prepared = await context.volumes.prepare(pod, podAddresses(context, pod));
@@ -169,14 +168,14 @@ async function createSandbox(
       return runtime.runSandbox(config, handler);
     });
   } catch (error) {
-    if (/no runtime for .* is configured/.test(formatGrpcError(error))) await context.rediscoverRuntimes?.();
+    if (/no runtime for .* is configured/.test(errorMessage(error))) await context.rediscoverRuntimes?.();
     else context.onSandboxFailure();
     return failSandbox(context, pod, error);
   }
 }
 
 function failSandbox(context: AgentContext, pod: Pod, error: unknown): never {
-  const message = `Failed to create pod sandbox: ${formatGrpcError(error)}`;
+  const message = `Failed to create pod sandbox: ${errorMessage(error)}`;
   recordPodEvent(context, pod, "Warning", "FailedCreatePodSandBox", message);
   throw error;
 }

@@ -1,7 +1,7 @@
 /** Stops a pod's containers (preStop, SIGTERM, SIGKILL) in the planned order, and then its sandboxes. */
 import { once } from "node:events";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { runHook } from "../hooks.ts";
 import { findContainer } from "../plan/containers.ts";
 import type { ContainerView, PodView } from "../plan/runtime-view.ts";
@@ -37,7 +37,7 @@ export async function stopPod(
       if (ready) throw error;
       context.logger.warn("failed to tear down the network of a dead sandbox", {
         pod: pod.metadata.name,
-        error: formatGrpcError(error),
+        error: errorMessage(error),
       });
     });
 }
@@ -90,7 +90,7 @@ async function preStop(
     await runHook({ handler, container, containerId: id, podIp, runtime, clock, warn, signal });
   } catch (error) {
     if (signal.aborted) return;
-    logger.debug("preStop hook failed", { pod: pod.metadata.name, error: formatGrpcError(error) });
+    logger.debug("preStop hook failed", { pod: pod.metadata.name, error: errorMessage(error) });
     warn("FailedPreStopHook", "PreStopHook failed");
   }
 }

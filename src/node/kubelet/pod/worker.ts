@@ -6,7 +6,7 @@
 import { stopwatch } from "#lib/base/metrics.ts";
 import type { Timer } from "#lib/base/ports.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { evictedReason } from "../plan/admission.ts";
 import type { PodFailure } from "../plan/admission.ts";
 import type { Eviction } from "../plan/eviction.ts";
@@ -73,7 +73,7 @@ export class PodWorker {
       (error) =>
         context.logger.warn("failed to sync pod; will retry", {
           pod: `${pod.metadata.namespace}/${pod.metadata.name}`,
-          error: formatGrpcError(error),
+          error: errorMessage(error),
         }),
     );
     this.#onFinished = onFinished;
@@ -244,7 +244,7 @@ export class PodWorker {
       .addCondition({ ...preemptedCondition, message })
       .catch((error: unknown) => {
         this.#context.logger.warn("failed to set the pod's DisruptionTarget condition", {
-          error: formatGrpcError(error),
+          error: errorMessage(error),
         });
       });
   }

@@ -51,14 +51,15 @@ test("the result follows the status of the named service", async (t) => {
 
 test("reports a server without the health service or without gRPC", async (t) => {
   assert.match(await probe(await serveHealth(t)), /^failed .* does not implement the grpc health protocol/);
-  const serveHttp = (status: number, body: string) =>
+  const serveHttp = (status: number, body: string, headers = {}) =>
     listen(
       t,
-      createHttp2Server((_, response) => response.writeHead(status).end(body)),
+      createHttp2Server((_, response) => response.writeHead(status, headers).end(body)),
     );
   assert.match(await probe(await serveHttp(404, "")), /^failed .* does not implement .*: 404$/);
   assert.match(await probe(await serveHttp(200, "fine")), /^failed .* code = Unknown .*: 200$/);
-  assert.match(await probe(await serveHttp(200, "x".repeat(1 << 20))), /^failed .* code = ResourceExhausted/);
+  const verbose = await serveHttp(200, "x".repeat(1 << 20), { "content-type": "application/grpc" });
+  assert.match(await probe(verbose), /^failed .* code = ResourceExhausted/);
   const disconnecting = createHttp2Server((request) => request.stream.session?.destroy());
   assert.match(await probe(await listen(t, disconnecting)), /^failed .* code = Unavailable/);
 });

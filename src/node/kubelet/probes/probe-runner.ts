@@ -2,7 +2,8 @@
 import { connect } from "node:net";
 import { kubernetesMinorVersion } from "#lib/base/version.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import { formatGrpcError, isDeadlineExceeded } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { isDeadlineExceeded } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { goDuration } from "../plan/backoff.ts";
 import { expand } from "../plan/expansion.ts";
@@ -24,7 +25,7 @@ const succeeded: ProbeResult = { outcome: "succeeded", message: "" };
 
 /** Never rejects. */
 export function runProbe(run: ProbeRun): Promise<ProbeResult> {
-  return probeOnce(run).catch((error: unknown) => ({ outcome: "errored", message: formatGrpcError(error) }));
+  return probeOnce(run).catch((error: unknown) => ({ outcome: "errored", message: errorMessage(error) }));
 }
 
 async function probeOnce(run: ProbeRun): Promise<ProbeResult> {

@@ -7,7 +7,7 @@
 import { resolvesWithin, sleep } from "#lib/async/wait.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { ImageAuth, SandboxConfig } from "../cri/messages.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { goDuration } from "../plan/backoff.ts";
 import { PullLease } from "./pull-lease.ts";
@@ -109,7 +109,7 @@ export class ResumablePulls implements ImageSource {
 
   #warn(message: string): (error: unknown) => undefined {
     return (error) => {
-      this.#logger.warn(message, { error: formatGrpcError(error) });
+      this.#logger.warn(message, { error: errorMessage(error) });
     };
   }
 }

@@ -1,7 +1,7 @@
 /** Pulls images from registries. Concurrent requests for the same image with the same credentials share one pull. */
 import type { Clock } from "#lib/base/ports.ts";
 import type { ImageAuth, SandboxConfig } from "../cri/messages.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { registryOf } from "../plan/image-policy.ts";
 import { unlessAborted } from "#lib/async/unless-aborted.ts";
 import { nodeProof } from "./logins.ts";
@@ -105,7 +105,7 @@ export class Transfers {
       try {
         return { id: await this.#options.runtime.pullImage(image, auth, sandbox, control), proofs };
       } catch (error) {
-        failures.add(formatGrpcError(error));
+        failures.add(errorMessage(error));
         if (control.signal.aborted || error instanceof PullStalledError) break;
       }
     }

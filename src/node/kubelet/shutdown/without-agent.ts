@@ -10,7 +10,7 @@ import {
   priorityAnnotation,
 } from "../cri/labels.ts";
 import type { RuntimeContainer, Sandbox } from "../cri/messages.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { runHook } from "../hooks.ts";
 import { shutdownGroups } from "../plan/shutdown.ts";
@@ -44,7 +44,7 @@ export async function stopSandboxes(runtime: RuntimeClient, isGraceful: boolean)
     const podContainers = isGraceful ? (running.get(sandbox.id) ?? []) : [];
     await Promise.allSettled(podContainers.map((each) => stopContainer(runtime, each, graceSeconds)));
     await runtime.stopSandbox(sandbox.id).catch((error: unknown) => {
-      errors.set(sandbox, formatGrpcError(error));
+      errors.set(sandbox, errorMessage(error));
       throw error;
     });
   });

@@ -71,7 +71,7 @@ test("a review is repeated after a lost connection, and a token that cannot be r
     failures.length > 0 ? Promise.reject(failures.pop()!) : client.create(...args);
   const authorizer = new AgentAuthorizer({ ...client, create }, systemClock, "node-a");
   await authorizer.check(request("/metrics", { token: "known" }));
-  assert.deepEqual(failures, []);
+  assert.equal(failures.length, 0);
 
   authorizer.forgetReviews();
   failures.push(new StatusError("Forbidden", "this node may not create TokenReviews"));

@@ -10,7 +10,7 @@ import { basename, join } from "node:path";
 import { sleep } from "#lib/async/wait.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 
 /** The smallest capacity of a FIFO, and more than containerd writes at once. */
 const fifoBytes = 64 * 1024;
@@ -35,7 +35,7 @@ export async function watchForBlockedStdin(
     const hasBacklog = candidates.entries().some(([each, id]) => id === containerId && each.isPaused());
     if (hasBacklog || session.bytesRead !== bytesRead) continue;
     await unblockFinishedCommands(context, containerId).catch((error: unknown) =>
-      context.logger.debug("failed to check for a blocked stdin", { error: formatGrpcError(error) }),
+      context.logger.debug("failed to check for a blocked stdin", { error: errorMessage(error) }),
     );
   }
   candidates.delete(session);

@@ -3,9 +3,8 @@ import { once } from "node:events";
 import { mkdir } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { join } from "node:path";
-import { StatusError, hasCode } from "#lib/base/errors.ts";
+import { errorMessage, StatusError, hasCode } from "#lib/base/errors.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
 import { containerLogPath } from "../paths.ts";
 import { findContainer } from "../plan/containers.ts";
 import { isRunning, latestInstance } from "../plan/runtime-view.ts";
@@ -143,7 +142,7 @@ export async function checkpoint(
     return sendText(
       response,
       500,
-      `checkpointing of ${namespace}/${name}/${container} failed (${formatGrpcError(error)})`,
+      `checkpointing of ${namespace}/${name}/${container} failed (${errorMessage(error)})`,
     );
   }
   sendJson(response, { items: [location] });

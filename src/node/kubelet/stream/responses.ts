@@ -1,11 +1,10 @@
 /** Writes the HTTP responses of the kubelet API. */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
-import { StatusError } from "#lib/base/errors.ts";
+import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { formatExposition } from "#lib/base/exposition.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import { closeGracefully } from "#lib/base/sockets.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
 
 /** Sends the error as a Status, which the API server forwards to the client unchanged. */
 export function sendError(response: ServerResponse, error: unknown): void {
@@ -43,5 +42,5 @@ export function sendJson(response: ServerResponse, body: unknown): void {
 }
 
 function toStatusError(error: unknown): StatusError {
-  return error instanceof StatusError ? error : new StatusError("InternalError", formatGrpcError(error));
+  return error instanceof StatusError ? error : new StatusError("InternalError", errorMessage(error));
 }

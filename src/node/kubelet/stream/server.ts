@@ -14,7 +14,7 @@ import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { strongTls } from "#lib/tls/server.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { ImageSharing } from "../image-sharing/sharing.ts";
 import { UsageReader } from "../stats/usage.ts";
 import { refuseUpgrade, sendError } from "./responses.ts";
@@ -100,7 +100,7 @@ export async function startAgentServer(
     handled.catch((error: unknown) => {
       context.logger.debug("failed to handle kubelet API request", {
         path: request.url,
-        error: formatGrpcError(error),
+        error: errorMessage(error),
       });
       if (response.headersSent) response.destroy();
       else sendError(response, error);

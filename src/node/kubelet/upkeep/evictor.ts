@@ -1,6 +1,6 @@
 /** Evicts pods that exceed their ephemeral storage limits, and evicts one pod at a time under node pressure. */
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { selectEviction, resourceOf } from "../plan/eviction.ts";
 import type { Eviction } from "../plan/eviction.ts";
 import { isTerminal } from "../plan/pod-phase.ts";
@@ -67,7 +67,7 @@ export class Evictor {
       if (pressureOf(signal) === "DiskPressure") {
         await this.#freeDisk().catch((error: unknown) => {
           this.#context.logger.warn("failed to remove unused containers and images", {
-            error: formatGrpcError(error),
+            error: errorMessage(error),
           });
         });
         const remaining = (await monitor.check()).find(({ rule }) => rule.signal === signal);

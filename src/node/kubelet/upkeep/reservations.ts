@@ -4,7 +4,7 @@ import type { AgentSettings } from "#node/config/settings.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import type { CgroupResources } from "../cgroups.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { readPidAvailability } from "../node/machine.ts";
 import { reservationOf, reservedBy } from "../plan/allocatable.ts";
 import type { NodeEvent } from "../plan/node-events.ts";
@@ -87,7 +87,7 @@ async function runAndReport(
     await work();
     return { type: "Normal", reason: "NodeAllocatableEnforced", message: successMessage };
   } catch (error) {
-    const message = `Failed to update ${target} Limits: ${formatGrpcError(error)}`;
+    const message = `Failed to update ${target} Limits: ${errorMessage(error)}`;
     return { type: "Warning", reason: "FailedNodeAllocatableEnforcement", message };
   }
 }

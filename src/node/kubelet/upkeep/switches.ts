@@ -1,10 +1,9 @@
 /** Decides whether eviction and image garbage collection are enabled, by an add-on or by the node's own settings. */
 import type { AddonName } from "#kube/contracts/addons.ts";
 import { defaultSettings } from "#node/config/settings.ts";
-import { StatusError } from "#lib/base/errors.ts";
+import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import { addonsName, enabledValue, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
 import { configMaps } from "../types.ts";
 import type { ConfigMap } from "../types.ts";
 import { unlessAborted } from "#lib/async/unless-aborted.ts";
@@ -40,8 +39,7 @@ export class Switches {
       this.#addons = (await unlessAborted(read, AbortSignal.timeout(readTimeoutMs))).data;
     } catch (error) {
       if (error instanceof StatusError && error.code === 404) this.#addons = undefined;
-      else
-        this.#context.logger.debug("failed to read the enabled add-ons", { error: formatGrpcError(error) });
+      else this.#context.logger.debug("failed to read the enabled add-ons", { error: errorMessage(error) });
     }
     return this;
   }

@@ -6,7 +6,7 @@ import type { AgentSettings } from "#node/config/settings.ts";
 import type { Timer } from "#lib/base/ports.ts";
 import { rotateLogs } from "../container-logs.ts";
 import type { AgentContext } from "../context.ts";
-import { formatGrpcError } from "../cri/runtime-client.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { readMemory } from "../node/machine.ts";
 import type { NodeEvent } from "../plan/node-events.ts";
 import type { Pressure } from "../plan/pressure.ts";
@@ -141,7 +141,7 @@ export class Upkeep {
     if (this.#abort.signal.aborted) return;
     const timer = clock.setTimer(intervalMs(), () => {
       void work()
-        .catch((error: unknown) => logger.warn(`failed to ${action}`, { error: formatGrpcError(error) }))
+        .catch((error: unknown) => logger.warn(`failed to ${action}`, { error: errorMessage(error) }))
         .then(() => this.#repeat(action, intervalMs, work));
     });
     this.#timers.set(action, timer);
@@ -186,7 +186,7 @@ export class Upkeep {
       this.#warnOnce("FreeDiskSpaceFailed", (await this.images.collect(this.#monitor.settings)) ?? "");
       this.#warnOnce("ImageGCFailed", "");
     } catch (error) {
-      if (!this.#abort.signal.aborted) this.#warnOnce("ImageGCFailed", formatGrpcError(error));
+      if (!this.#abort.signal.aborted) this.#warnOnce("ImageGCFailed", errorMessage(error));
     }
   }
 

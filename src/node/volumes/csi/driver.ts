@@ -1,6 +1,8 @@
 /** A gRPC client for the node service of one CSI driver. */
 import { join } from "node:path";
-import { callOnce, grpcCodeOf, formatGrpcError } from "#lib/host/grpc.ts";
+import { callOnce, methodOf } from "#lib/grpc/channel.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { grpcCodeOf } from "#lib/grpc/errors.ts";
 import { FinalError } from "../plugin.ts";
 
 export const nodeService = { file: join(import.meta.dirname, "csi.proto"), name: "csi.v1.Node" };
@@ -45,7 +47,7 @@ export class Driver {
       const code = grpcCodeOf(cause);
       throw code === undefined || uncertainCodes.includes(code)
         ? cause
-        : new FinalError(formatGrpcError(cause), { cause });
+        : new FinalError(errorMessage(cause), { cause });
     }
   }
 
@@ -70,8 +72,8 @@ export class Driver {
 
   #invoke<T>(method: string, request: object): Promise<T> {
     const observe = this.#meter(`/${nodeService.name}/${method}`);
-    const call = callOnce<T>(nodeService, this.#endpoint, method, request, {
-      limitMs: timeoutMs,
+    const call = callOnce<T>(this.#endpoint, methodOf(nodeService, method), request, {
+      timeoutMs,
       signal: this.#signal,
     });
     call.then(

@@ -1,6 +1,6 @@
 /** Tracks the CSI drivers that are registered on this node, and their CSIDriver objects. */
 import type { Timer } from "#lib/base/ports.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { Informer } from "#kube/client/types.ts";
 import type { Plugin, PluginHandler } from "#node/plugin-registry/handshake.ts";
@@ -156,7 +156,7 @@ export class CsiDrivers implements PluginHandler {
         .catch((error: unknown) =>
           logger.warn("failed to refresh the CSI driver's volume limit", {
             name,
-            error: formatGrpcError(error),
+            error: errorMessage(error),
           }),
         )
         .then(() => this.#scheduleLimitRefresh(name));

@@ -1,6 +1,6 @@
 /** Fetches the API data that CSI requests need, without caching it. Error messages match upstream's. */
 import type { SecretReference } from "#kube/kinds/types/core-v1.d.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { setMember } from "#lib/base/json.ts";
 import type { VolumeContext } from "../context.ts";
 import { volumeAttachments } from "../objects.ts";
@@ -25,7 +25,7 @@ export async function attachmentMetadata(
   const { driver, volumeHandle, attachment } = handle;
   const { metadata, status } = await readAttachment(context, handle).catch((cause: unknown) => {
     const prefix = `volume ${volumeHandle} has GET error for volume attachment ${attachment}`;
-    throw new Error(`${prefix}: ${formatGrpcError(cause)}`, { cause });
+    throw new Error(`${prefix}: ${errorMessage(cause)}`, { cause });
   });
   if (metadata.deletionTimestamp) throw new Error("volume attachment is being deleted");
   if (status?.attached) return status.attachmentMetadata ?? {};
@@ -41,7 +41,7 @@ export async function secretOf(
   if (!reference) return {};
   return mount.secret(reference).catch((cause: unknown) => {
     const { namespace = mount.pod.metadata.namespace, name } = reference;
-    const reason = `failed to find the secret ${name} in the namespace ${namespace} with error: ${formatGrpcError(cause)}`;
+    const reason = `failed to find the secret ${name} in the namespace ${namespace} with error: ${errorMessage(cause)}`;
     throw new Error(`fetching ${field} ${namespace}/${name} failed: ${csiPluginName}: ${reason}`, {
       cause,
     });

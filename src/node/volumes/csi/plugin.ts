@@ -1,5 +1,6 @@
 /** The CSI volume plugin. It makes the same calls as upstream's kubelet, and uses the same error messages. */
-import { grpcCodeOf, formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { grpcCodeOf } from "#lib/grpc/errors.ts";
 import { csiVolumeName } from "#kube/kinds/core/attachable-volumes.ts";
 import type { VolumeContext } from "../context.ts";
 import { sha256 } from "../layout.ts";
@@ -195,7 +196,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     };
     await driver.call("NodeExpandVolume", request).catch((error: unknown) => {
       const failure = "Expander.NodeExpand failed to expand the volume";
-      const message = `${failure} : ${formatGrpcError(error)}`;
+      const message = `${failure} : ${errorMessage(error)}`;
       if (!(error instanceof FinalError)) throw new Error(message, { cause: error });
       const code = grpcCodeOf(error.cause) ?? "";
       if (["InvalidArgument", "OutOfRange", "NotFound"].includes(code))
@@ -234,7 +235,7 @@ export class CsiPlugin implements VolumePlugin<CsiHandle> {
     try {
       return this.#drivers.driver(driver);
     } catch (cause) {
-      throw new Error(`${this.name}: ${failure}: ${formatGrpcError(cause)}`, { cause });
+      throw new Error(`${this.name}: ${failure}: ${errorMessage(cause)}`, { cause });
     }
   }
 }

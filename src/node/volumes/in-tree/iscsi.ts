@@ -4,7 +4,7 @@
  */
 import type { ISCSIPersistentVolumeSource as Source } from "#kube/kinds/types/core-v1.d.ts";
 import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
-import { formatGrpcError } from "#lib/host/grpc.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { iscsiVolumeName } from "#kube/kinds/core/attachable-volumes.ts";
 import { ProcessError, describeExit } from "#lib/host/subprocess.ts";
 import { sha256 } from "../layout.ts";
@@ -97,9 +97,7 @@ async function logIn(source: Source, settings: string, secret: Record<string, st
     await cloneInterface(source, settings).catch(wrapToolError("iscsi: failed to clone iface"));
   const failures: string[] = [];
   for (const portal of portalsOf(source))
-    await logInAt(portal, source, secret).catch(
-      (error: unknown) => void failures.push(formatGrpcError(error)),
-    );
+    await logInAt(portal, source, secret).catch((error: unknown) => void failures.push(errorMessage(error)));
   if (failures.length === portalsOf(source).length)
     throw new Error(`failed to get any path for iscsi disk, last err seen:\n${failures.at(-1)}`);
 }
@@ -125,7 +123,7 @@ async function logInAt(portal: string, source: Source, secret: Record<string, st
   const set = ([mode, ...args]: typeof node | typeof discovery, key: string, value: string) =>
     // Omit iscsiadm's output from the error, because it may contain a password.
     iscsiadm(mode, ...args, "-o", "update", "-n", key, "-v", value).catch((error: unknown) => {
-      const reason = error instanceof ProcessError ? describeExit(error.result) : formatGrpcError(error);
+      const reason = error instanceof ProcessError ? describeExit(error.result) : errorMessage(error);
       throw new Error(`iscsi: failed to update ${mode} key "${key}": ${reason}`);
     });
   const authenticate = async (record: typeof node | typeof discovery, prefix: string) => {
