@@ -17,7 +17,7 @@ const flags = [
   "--expose-gc",
   "--heap-growing-percent=50",
   "--no-allocation-site-pretenuring",
-  "--flush-baseline-code",
+  "--no-sparkplug",
   "--flush-code-based-on-time",
   "--bytecode-old-time=150",
   `--import=${import.meta.resolve("#main/own-imports.ts")}`,
@@ -64,6 +64,7 @@ const all = [
   "survival",
   "busy",
   "churn",
+  "operators",
   "connections",
   "install",
   "replication",
@@ -87,6 +88,7 @@ const needsTestHost = [
   "survival",
   "busy",
   "churn",
+  "operators",
   "install",
 ];
 const { values, positionals } = parseArgs({
@@ -100,6 +102,7 @@ const { values, positionals } = parseArgs({
     worker: { type: "boolean" },
     parts: { type: "string" },
     beside: { type: "string" },
+    crds: { type: "string" },
   },
 });
 const forwardedFlags = Object.entries(values).map(([name, value]) =>

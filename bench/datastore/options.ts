@@ -12,6 +12,8 @@ export interface BenchOptions {
   worker: boolean;
   /** Another checkout to compare with. */
   beside: string | undefined;
+  /** A directory of CRD manifests. */
+  crds: string | undefined;
 }
 
 /** Parses the command line, falling back to `defaults`. */
@@ -24,13 +26,15 @@ export function benchOptions(defaults: { seconds: number; rounds: number }): Ben
       bytes: { type: "string", default: "1024" },
       worker: { type: "boolean", default: false },
       beside: { type: "string" },
+      crds: { type: "string" },
     },
   });
-  const { quick, worker, beside } = values;
+  const { quick, worker, beside, crds } = values;
   return {
     quick,
     worker,
     beside,
+    crds,
     seconds: Number(values.seconds ?? (quick ? 1 : defaults.seconds)),
     rounds: Number(values.rounds ?? (quick ? 1 : defaults.rounds)),
     valueBytes: Number(values.bytes),
