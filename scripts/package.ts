@@ -14,6 +14,7 @@ import { buildDeb } from "./package/deb.ts";
 import { buildNpm } from "./package/npm.ts";
 import { fetchPrograms } from "./package/programs.ts";
 import { publish } from "./package/publish.ts";
+import { compileTree } from "./package/tree.ts";
 
 const builders = {
   npm: { build: buildNpm, fetch: undefined },
@@ -102,6 +103,7 @@ async function main(flags: Flags): Promise<void> {
   for (const { kind, architecture } of targets) await builders[kind].fetch?.(build, architecture);
   if (flags.fetch) return;
   console.log("packing ...");
+  await compileTree(build);
   await Promise.all(
     targets.map(async ({ kind, architecture }) => {
       const name = packageFileName({ kind, architecture, version: build.version });

@@ -22,7 +22,7 @@ export async function buildBaseDisk(): Promise<void> {
   });
 }
 
-/** Copies a checkout's working tree. The host fills the compile cache, which is valid only for the guests' path. */
+/** Copies a checkout's working tree. The host builds the bundle, which would take a guest a minute. */
 export async function publishSource(checkout: string): Promise<void> {
   const script = `mkdir -p "$2" && cd "$2"
     if ! cmp -s "$1/node_modules/.package-lock.json" installed; then
@@ -34,7 +34,7 @@ export async function publishSource(checkout: string): Promise<void> {
     rm -rf next && mkdir -p next src
     tar -C "$1" --exclude='*.test*.ts' --exclude=testdata -c src trivet package.json | tar -xC next
     mv src next/.previous && mv next/* .
-    rm -rf next node_modules/.cache/trivet/stamp
+    rm -rf next
     mount -t tmpfs tmpfs /opt
     mount --mkdir --no-canonicalize --bind . /opt/trivet
     TRIVET_DATA_DIR=/nonexistent /opt/trivet/trivet --compile`;

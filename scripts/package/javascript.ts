@@ -9,7 +9,12 @@ import type { Build } from "./build.ts";
 import { filesBelow, replaceFile } from "./files.ts";
 
 const versionFile = "src/lib/base/version.ts";
-const sourceOnlyFiles = ["src/main/strip-types.cjs", "**/tsconfig.json", "**/*.d.ts"];
+const sourceOnlyFiles = [
+  "src/main/strip-types.cjs",
+  "src/main/bundle/build.ts",
+  "**/tsconfig.json",
+  "**/*.d.ts",
+];
 
 /** Copies the "files" of package.json, plus the files that npm always includes. */
 export function stageJavaScript(build: Build, tree: string): void {

@@ -13,7 +13,7 @@ import { writeTreeMetadata, stageTrivet, packageJson } from "./tree.ts";
 
 export async function buildNpm(build: Build, { directory, file }: Target): Promise<void> {
   const components = stageTrivet(build, directory);
-  const { node, ...dependencies } = project.dependencies;
+  const { node, rolldown: _, ...dependencies } = project.dependencies;
   replaceJsonFile(join(directory, "package.json"), {
     ...packageJson(build),
     os: ["linux"],

@@ -1,5 +1,6 @@
 /** Builds the release tree, which all package formats share. */
 import { join } from "node:path";
+import { buildBundle } from "#main/bundle/build.ts";
 import { releaseFacts } from "#ops/upgrade/release-facts.ts";
 import { manifestName, packageFileName } from "#release/manifest.ts";
 import type { ReleaseManifest } from "#release/manifest.ts";
@@ -23,15 +24,17 @@ export function stageTrivet(build: Build, tree: string): Component[] {
   return compiled.get(build) ?? [];
 }
 
-/** Returns the tree without binaries. It is created once per build. */
+/** Creates the tree without binaries, before any package. */
+export async function compileTree(build: Build): Promise<void> {
+  const tree = compiledTree(build);
+  stageJavaScript(build, tree);
+  replaceJsonFile(join(tree, "package.json"), packageJson(build));
+  compiled.set(build, stageDependencies(build, tree));
+  await buildBundle({ tree, extension: ".js", directory: join(tree, "bundle") });
+}
+
 export function compiledTree(build: Build): string {
-  const tree = join(build.workDir, "compiled");
-  if (!compiled.has(build)) {
-    stageJavaScript(build, tree);
-    replaceJsonFile(join(tree, "package.json"), packageJson(build));
-    compiled.set(build, stageDependencies(build, tree));
-  }
-  return tree;
+  return join(build.workDir, "compiled");
 }
 
 export function packageJson({ version }: Build): object {

@@ -1,9 +1,7 @@
 /** Checks which modules each entry point loads. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { parseSync } from "oxc-parser";
 
 /** Returns the URLs of all modules that a new process loads when it imports these files. */
 function loadedBy(files: string[], ...flags: string[]): string[] {
@@ -71,30 +69,6 @@ test("a worker starts without API server modules, schemas or rarely used librari
     loaded.filter((url) => unwanted.test(url)),
     [],
   );
-});
-
-test("the warm-up loads every module that a node may load lazily, and no other command", () => {
-  const sources = import.meta.resolve("../");
-  const warmed = loadedBy(["./warm-up.ts"], `--import=${import.meta.dirname}/own-imports.ts`);
-  const lazy = [import.meta.resolve("./trivet.ts"), ...warmed]
-    .filter(
-      (url) =>
-        url.startsWith(sources) && !/\/cli\/(?!node\/)|warm-up|\.json$/.test(url.slice(sources.length - 1)),
-    )
-    .flatMap((url) => {
-      const text = readFileSync(new URL(url), "utf8");
-      return parseSync(url, text).module.dynamicImports.map(({ moduleRequest: { start, end } }) => {
-        // This throws for a computed specifier, which the warm-up could not follow.
-        const specifier = JSON.parse(text.slice(start, end)) as string;
-        return specifier.startsWith(".") ? new URL(specifier, url).href : import.meta.resolve(specifier);
-      });
-    });
-  assert.ok(lazy.includes(import.meta.resolve("#addons/metrics/scraper.ts")));
-  assert.deepEqual(
-    lazy.filter((url) => !warmed.includes(url)),
-    [],
-  );
-  assert.ok(!warmed.includes(import.meta.resolve("#lab/lab.ts")));
 });
 
 test("daily backups load neither the backup controller nor the code that restores", () => {

@@ -1,7 +1,7 @@
 /**
  * Lets Trivet's TypeScript run from an npm installation, because Node does not strip types under node_modules. The
- * launcher preloads this file into every thread and process. Stripped sources are stored in the compile cache, so that a
- * node never loads the parser (`warm-up.ts`).
+ * launcher preloads this file into every thread and process. Stripped sources are cached, because loading the parser is
+ * slow.
  */
 const { createHash, randomUUID } = require("node:crypto");
 const { mkdirSync, readFileSync, renameSync, writeFileSync } = require("node:fs");

@@ -4,7 +4,7 @@
 import { join } from "node:path";
 import type { CommandContext } from "#cli/shared/context.ts";
 import { Progress } from "#lib/async/progress.ts";
-import { addNodeCommands } from "#cli/node/commands.ts";
+import { addServeCommand } from "#cli/node/serve-command.ts";
 import { rootCommand, runProgram } from "#cli/run.ts";
 import { bundledRuntimeDir, executableDirectories } from "#lib/host/paths.ts";
 import { version } from "#lib/base/version.ts";
@@ -30,6 +30,6 @@ const args = process.argv.slice(2);
 if (args[0] === "serve") {
   // A node would keep the declarations of all other commands in memory.
   const program = rootCommand();
-  addNodeCommands(program, context);
+  addServeCommand(program, context);
   await runProgram(program, args);
 } else await runProgram((await import("#cli/program.ts")).createProgram(context), args);

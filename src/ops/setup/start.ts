@@ -124,9 +124,9 @@ export async function startAndWait(
   if (runState(options.dataDir).phase === "restarting" || sandboxProblem(options.dataDir) !== undefined)
     await stopNode(options.dataDir, stopTimeoutMs);
   const previousExit = isStarted(options.dataDir) ? readRestarts(options.dataDir) : undefined;
-  await context.progress.step("compile cache", async () => {
+  await context.progress.step("code bundle", async () => {
     if (!isStarted(options.dataDir)) await ensureOwnRelease(options.dataDir, context.launcher);
-    // Ignore a failure: the node runs without the cache, and reports any real error itself.
+    // Ignore a failure: the node runs without the bundle, and reports any real error itself.
     await execute(context.launcher, ["--compile", "--data-dir", options.dataDir], { timeoutMs: Infinity });
     return "done";
   });

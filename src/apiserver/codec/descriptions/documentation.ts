@@ -4,7 +4,7 @@
  * cache; callers keep what they need.
  */
 import { readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { createRequire } from "node:module";
 import { hasCode } from "#lib/base/errors.ts";
 
 /** Descriptions by field; the key "" is the definition itself. */
@@ -41,9 +41,9 @@ function fileOf(definition: string): string | undefined {
 
 function readPackageFile(file: string): Buffer | undefined {
   try {
-    return readFileSync(fileURLToPath(import.meta.resolve(`kubernetes-types/${file}.d.ts`)));
+    return readFileSync(createRequire(import.meta.url).resolve(`kubernetes-types/${file}.d.ts`));
   } catch (error) {
-    if (hasCode(error, "ENOENT", "ERR_MODULE_NOT_FOUND")) return undefined;
+    if (hasCode(error, "MODULE_NOT_FOUND")) return undefined;
     throw error;
   }
 }
