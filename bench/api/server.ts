@@ -19,6 +19,8 @@ import type { Request } from "./connections.ts";
 import { configMaps } from "./load.ts";
 import type { Probe } from "./probe.ts";
 
+const launcher = new URL("../../trivet", import.meta.url).pathname;
+const probeUrl = new URL("./probe.ts", import.meta.url).href;
 const entryPoint = new URL("../../src/main/trivet.ts", import.meta.url).pathname;
 
 export class ApiProcess {
@@ -32,20 +34,14 @@ export class ApiProcess {
   }
 
   /** Resolves with the milliseconds from process start to the first successful /readyz response. */
-  async start(flags: readonly string[] = []): Promise<number> {
+  async start(): Promise<number> {
     const port = await freePort();
     const startedMs = performance.now();
-    // This process already runs with the launcher's flags.
-    const nodeFlags = [...process.execArgv, ...flags];
-    if (this.#isProbed) nodeFlags.push(`--import=${new URL("./probe.ts", import.meta.url).href}`);
-    const child = spawn(
-      process.execPath,
-      [...nodeFlags, entryPoint, "serve", "--components", "api", "--data-dir", this.directory].concat([
-        "--port",
-        String(port),
-      ]),
-      { stdio: ["ignore", "ignore", "inherit", "ipc"] },
-    );
+    const args = ["serve", "--components", "api", "--data-dir", this.directory, "--port", String(port)];
+    // The launcher would close the probe's IPC channel. This process already runs with its flags.
+    const child = this.#isProbed
+      ? fork(entryPoint, args, { execArgv: [...process.execArgv, `--import=${probeUrl}`], stdio: ["ignore", "ignore", "inherit", "ipc"] })
+      : spawn(launcher, args, { stdio: ["ignore", "ignore", "inherit"] });
     this.#child = child;
     await waitForReadyz(`https://127.0.0.1:${port}`, () => child.exitCode !== null);
     return performance.now() - startedMs;
