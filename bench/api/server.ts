@@ -40,7 +40,10 @@ export class ApiProcess {
     const args = ["serve", "--components", "api", "--data-dir", this.directory, "--port", String(port)];
     // The launcher would close the probe's IPC channel. This process already runs with its flags.
     const child = this.#isProbed
-      ? fork(entryPoint, args, { execArgv: [...process.execArgv, `--import=${probeUrl}`], stdio: ["ignore", "ignore", "inherit", "ipc"] })
+      ? fork(entryPoint, args, {
+          execArgv: [...process.execArgv, `--import=${probeUrl}`],
+          stdio: ["ignore", "ignore", "inherit", "ipc"],
+        })
       : spawn(launcher, args, { stdio: ["ignore", "ignore", "inherit"] });
     this.#child = child;
     await waitForReadyz(`https://127.0.0.1:${port}`, () => child.exitCode !== null);

@@ -180,26 +180,45 @@ function serviceProperty(family: IpFamily) {
     targetPort: fc.constantFrom(5000, 5000, 5000, 0, -1, 70_000),
     backends: listOf(fc.constantFrom(...hosts), 4),
     isCorrupt: sometimes,
+    isWide: fc.boolean(),
   });
+  /** With these addresses and ports, a Service is compiled into a rule instead of map elements. */
+  const wideIPs = (index: number) =>
+    Array.from({ length: 40 }, (_, host) => addressOf(family, 40 * index + host + 1, 45));
+  const widePorts = Array.from({ length: 40 }, (_, index) => ({
+    name: `p${index}`,
+    protocol: "UDP",
+    port: 6000 + index,
+  }));
   const table = new ServiceTable(family);
   const { applier, quarantine } = newWriter();
 
   return fc.asyncProperty(listOf(draft, keys.length), async (drafts) => {
     const objects = drafts.map(
-      ({ targetPort, backends, isCorrupt, ...spec }, index): [Service, EndpointSlice] => {
+      (
+        { targetPort, backends, isCorrupt, isWide, externalIPs, sessionAffinity },
+        index,
+      ): [Service, EndpointSlice] => {
         const metadata = { namespace: `n${index}`, name: "web" };
         const port = { protocol: "UDP", port: 5000 };
+        const all = isWide ? [port, ...widePorts] : [port];
         const endpoints = backends.map((host) => ({ addresses: [addressOf(family, host)] }));
         return [
           {
             metadata,
             spec: {
-              ...spec,
+              sessionAffinity,
               clusterIP: clusterIPs[index]!,
-              ports: isCorrupt ? [port, { port: 70_000 }] : [port],
+              externalIPs: [...externalIPs, ...wideIPs(index).slice(0, isWide ? undefined : 1)],
+              ports: isCorrupt ? [...all, { port: 70_000 }] : all,
             },
           },
-          { metadata, addressType: family, endpoints, ports: [{ ...port, port: targetPort }] },
+          {
+            metadata,
+            addressType: family,
+            endpoints,
+            ports: all.map((each) => ({ ...each, port: targetPort })),
+          },
         ];
       },
     );
@@ -214,10 +233,11 @@ function serviceProperty(family: IpFamily) {
     const isServed = drafts.map(
       (each) => !each.isCorrupt && each.targetPort === 5000 && each.backends.length > 0,
     );
-    assert.deepEqual(
-      await probe(addressOf(family, 1), clusterIPs, 5000),
-      keys.map((_, index) => isServed[index] ?? false),
-    );
+    for (const addresses of [clusterIPs, keys.map((_, index) => wideIPs(index)[0]!)])
+      assert.deepEqual(
+        await probe(addressOf(family, 1), addresses, 5000),
+        keys.map((_, index) => isServed[index] ?? false),
+      );
   });
 }
 
@@ -227,6 +247,8 @@ const setUp = [
   "link add sink up type bridge",
   "route add 10.43.0.0/24 dev sink",
   "route add fd43::/120 dev sink",
+  "route add 10.45.0.0/24 dev sink",
+  "route add fd45::/120 dev sink",
   ...hosts.flatMap((host) => [
     `addr add ${addressOf("IPv4", host)} dev lo`,
     `addr add ${addressOf("IPv6", host)} dev lo nodad`,

@@ -1,7 +1,7 @@
 /**
  * Assembles an nftables table from named parts, such as one per Service, so that the cost of an update depends on the
  * changed parts and not on the table's size. Parts may share chains, collections (sets and maps) and elements. An item
- * exists while any part defines it. If definitions conflict, the part whose name sorts last wins. Pure.
+ * exists while any part defines it. If definitions conflict, the part whose name sorts last wins, except in a collective chain. Pure.
  */
 import { emptyRuleset, renderChange } from "./ruleset.ts";
 import type { Chain, Collection, Ruleset } from "./ruleset.ts";
@@ -84,7 +84,10 @@ class Definitions {
 
   get winner(): Item | undefined {
     this.#last ??= this.#items.keys().reduce((last, name) => (name > last ? name : last), "");
-    return this.#items.get(this.#last);
+    const item = this.#items.get(this.#last);
+    if (item === undefined || !("chain" in item) || !item.chain.isCollective) return item;
+    const rules = [...this.#items.values()].flatMap((each) => ("chain" in each ? each.chain.rules : []));
+    return { ...item, chain: { rules: rules.toSorted() } };
   }
 
   set(partName: string, item: Item | undefined): void {

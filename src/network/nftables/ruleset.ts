@@ -16,6 +16,8 @@ export interface Collection {
 export interface Chain {
   /** The declaration of a base chain, such as `type nat hook output priority -100; policy accept;`. */
   hook?: string;
+  /** In `RulesetParts`, the chain gets the rules of all parts that define it. Their order must not matter. */
+  isCollective?: true;
   rules: string[];
 }
 

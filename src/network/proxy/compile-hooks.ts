@@ -49,6 +49,9 @@ const lookups = [
   "hairpins",
 ] as const;
 
+/** Each of these maps has a chain for the Services that would add too many elements to it. */
+export const overflowChains = { "service-ips": "wide-services", "refused-ips": "wide-refusals" } as const;
+
 export type Lookup = (typeof lookups)[number];
 
 export function emptyLookup(name: Lookup, family: IpFamily): Collection {
@@ -65,6 +68,8 @@ export function compileHooks(node: ProxyNode): Ruleset {
   for (const name of lookups) ruleset.collections.set(name, emptyLookup(name, node.family));
   const chains = { ...natChains(node), ...filterChains(node) };
   for (const [name, chain] of Object.entries(chains)) ruleset.chains.set(name, chain);
+  for (const name of Object.values(overflowChains))
+    ruleset.chains.set(name, { isCollective: true, rules: [] });
   return ruleset;
 }
 
@@ -83,6 +88,7 @@ function natChains(node: ProxyNode): Record<string, Chain> {
         ...fromPodDevices(node, translate),
         ...rangesOf(node).map((range) => `${ip} daddr ${range} ${ip} saddr != ${pods} ${setMark}`),
         translate,
+        `jump ${overflowChains["service-ips"]}`,
         `${nodePortLookup(node)} @node-ports`,
       ],
     },
@@ -112,6 +118,7 @@ function filterChains(node: ProxyNode): Record<string, Chain> {
         // Skip translated packets, because a host-network endpoint may have the same address and port as its load
         // balancer.
         `ct status & dnat == 0 ${ip} daddr . meta l4proto . th dport vmap @refused-ips`,
+        `ct status & dnat == 0 jump ${overflowChains["refused-ips"]}`,
         ...rangesOf(node).map((range) => `${ip} daddr ${range} fib daddr type != local goto refuse`),
       ],
     },

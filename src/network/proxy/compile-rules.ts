@@ -9,24 +9,40 @@
  */
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
-import { emptyLookup, fromPodDevices, serviceTable, setMark } from "./compile-hooks.ts";
+import { emptyLookup, fromPodDevices, overflowChains, serviceTable, setMark } from "./compile-hooks.ts";
 import type { Lookup, ProxyNode } from "./compile-hooks.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
+import { hasExternalAddress } from "./external-addresses.ts";
 import { sharedEndpointsMax } from "./service-port.ts";
 import type { ServiceEndpoint, ServicePort } from "./service-port.ts";
+
+/** More combinations of addresses and ports than this are not listed one by one. */
+const listedPairsMax = 1000;
 
 /** Returns the chains and elements that the ports add to the table of compile-hooks.ts. */
 export function compilePorts(ports: readonly ServicePort[], node: ProxyNode): Ruleset {
   const ruleset = emptyRuleset(serviceTable(node.family));
-  for (const port of ports) {
-    const context = { ruleset, port, node };
-    compileClusterIP(context);
-    compileExternal(context);
-    compileSourceRanges(context);
-    for (const { ip, local } of [...port.endpoints, ...port.localEndpoints])
-      if (local) put(context, "hairpins", `${ip} . ${ip}`, "");
+  const guards = new Map<string, string>();
+  for (const group of Map.groupBy(ports, (port) => externalAddressesOf(port).join()).values()) {
+    const contexts = group.map((port) => ({ ruleset, port, node }));
+    const verdicts = contexts.map((context) => {
+      compileClusterIP(context);
+      const external = compileExternal(context);
+      compileSourceRanges(context, guards);
+      for (const { ip, local } of [...context.port.endpoints, ...context.port.localEndpoints])
+        if (local) put(context, "hairpins", `${ip} . ${ip}`, "");
+      return external;
+    });
+    for (const map of ["service-ips", "refused-ips"] as const)
+      routeAddresses(
+        map,
+        contexts.flatMap((context, index) => {
+          const verdict = verdicts[index]![map];
+          return verdict === undefined ? [] : { ...context, verdict };
+        }),
+      );
   }
   return ruleset;
 }
@@ -36,6 +52,8 @@ interface PortContext {
   port: ServicePort;
   node: ProxyNode;
 }
+
+type AddressMap = keyof typeof overflowChains;
 
 function compileClusterIP(context: PortContext): void {
   const { port } = context;
@@ -50,34 +68,61 @@ function compileClusterIP(context: PortContext): void {
   put(context, "service-ips", key, `goto ${chain}`);
 }
 
-function compileExternal(context: PortContext): void {
+/** Compiles the NodePort, and returns the verdicts for the port's external addresses. */
+function compileExternal(context: PortContext): Partial<Record<AddressMap, string | undefined>> {
   const { port } = context;
-  const addresses = [...port.externalIPs, ...port.loadBalancerIPs];
-  if (addresses.length === 0 && port.nodePort === undefined) return;
-  const chain = port.endpoints.length === 0 ? undefined : externalChain(context);
+  if (!hasExternalAddress(port) && port.nodePort === undefined) return {};
+  const translate = port.endpoints.length === 0 ? undefined : `goto ${externalChain(context)}`;
   // Drop instead of rejecting, because a load balancer may send the client's retry to a node with endpoints.
   const shouldDrop = port.externalLocal && port.localEndpoints.length === 0;
-  const denyVerdict = chain === undefined ? "goto refuse" : shouldDrop ? "goto discard" : undefined;
-  const addEntry = (dnatMap: Lookup, denyMap: Lookup, key: string): void => {
-    if (chain !== undefined) put(context, dnatMap, key, `goto ${chain}`);
-    if (denyVerdict !== undefined) put(context, denyMap, key, denyVerdict);
-  };
-  for (const ip of addresses) addEntry("service-ips", "refused-ips", keyOf(port, ip));
-  if (port.nodePort !== undefined)
-    addEntry("node-ports", "refused-node-ports", `${port.protocol} . ${port.nodePort}`);
+  const deny = translate === undefined ? "goto refuse" : shouldDrop ? "goto discard" : undefined;
+  if (port.nodePort !== undefined) {
+    const key = `${port.protocol} . ${port.nodePort}`;
+    if (translate !== undefined) put(context, "node-ports", key, translate);
+    if (deny !== undefined) put(context, "refused-node-ports", key, deny);
+  }
+  return { "service-ips": translate, "refused-ips": deny };
 }
 
-/** `loadBalancerSourceRanges` applies only to load balancer addresses, not to NodePorts. */
-function compileSourceRanges(context: PortContext): void {
+/** The ports have the same external addresses. If both are many, one rule matches the address and then the port. */
+function routeAddresses(map: AddressMap, routes: readonly (PortContext & { verdict: string })[]): void {
+  if (routes[0] === undefined) return;
+  const { ruleset, node } = routes[0];
+  const addresses = externalAddressesOf(routes[0].port);
+  if (addresses.length === 1 || routes.length === 1 || addresses.length * routes.length <= listedPairsMax) {
+    for (const route of routes)
+      for (const ip of addresses) put(route, map, keyOf(route.port, ip), route.verdict);
+    return;
+  }
+  const choices = routes.map(({ port, verdict }) => `${port.protocol} . ${port.port} : ${verdict}`);
+  const { rules } = ruleset.chains.getOrInsert(overflowChains[map], { isCollective: true, rules: [] });
+  rules.push(
+    `${familySyntax[node.family].ip} daddr { ${[...new Set(addresses)].join(", ")} } meta l4proto . th dport vmap { ${choices.join(", ")} }`,
+  );
+}
+
+function externalAddressesOf({ externalIPs, loadBalancerIPs }: ServicePort): string[] {
+  return [...externalIPs, ...loadBalancerIPs];
+}
+
+/**
+ * `loadBalancerSourceRanges` applies only to load balancer addresses, not to NodePorts. `guards` has the chains by their
+ * sources, so that ports can share them.
+ */
+function compileSourceRanges(context: PortContext, guards: Map<string, string>): void {
   const { ruleset, port, node } = context;
   if (port.sourceRanges.length === 0 || port.loadBalancerIPs.length === 0) return;
-  const nodeIP = parseIp(node.nodeIP ?? "");
-  // A node that holds the load balancer's address uses it as the source when it connects to that address.
-  const isNodeAllowed = nodeIP && port.sourceRanges.some((range) => cidrContains(parseCidr(range)!, nodeIP));
-  const sources = [...port.sourceRanges, ...(isNodeAllowed ? port.loadBalancerIPs : [])];
-  const name = `guard/${port.id}`;
-  const { ip } = familySyntax[node.family];
-  ruleset.chains.set(name, { rules: [...sources.map((source) => `${ip} saddr ${source} return`), "drop"] });
+  const name = guards.getOrInsertComputed([port.sourceRanges, port.loadBalancerIPs].join(" "), () => {
+    const nodeIP = parseIp(node.nodeIP ?? "");
+    // A node that holds the load balancer's address uses it as the source when it connects to that address.
+    const isNodeAllowed =
+      nodeIP && port.sourceRanges.some((range) => cidrContains(parseCidr(range)!, nodeIP));
+    const sources = [...port.sourceRanges, ...(isNodeAllowed ? port.loadBalancerIPs : [])];
+    const { ip } = familySyntax[node.family];
+    const rules = [...sources.map((source) => `${ip} saddr ${source} return`), "drop"];
+    ruleset.chains.set(`guard/${port.id}`, { rules });
+    return `guard/${port.id}`;
+  });
   for (const address of port.loadBalancerIPs)
     put(context, "guarded-ips", keyOf(port, address), `goto ${name}`);
 }

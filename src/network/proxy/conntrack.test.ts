@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { isAbandoned, isStale, targetsOf, changedTargets } from "./conntrack.ts";
+import { isAbandoned, staleFlowTest, targetsOf, changedTargets } from "./conntrack.ts";
 import type { ServicePort } from "./service-port.ts";
 
 const toA = ["10.43.0.5:53 a:5353", "192.0.2.7:53 a:5353", "node:30053 a:5353"];
@@ -34,6 +34,13 @@ test("removing a port of another protocol, or adding an endpoint, makes no flow 
   assert.deepEqual(stale([port("a")], [port("a", "b")]), []);
 });
 
+test("a change of the external addresses keeps the flows to those that remain", () => {
+  const at = (...externalIPs: string[]) => [{ ...port("a"), externalIPs }];
+  assert.deepEqual(stale(at("192.0.2.7"), at("192.0.2.7", "192.0.2.8")), []);
+  assert.deepEqual(stale(at("192.0.2.7", "192.0.2.8"), at("192.0.2.7")), []);
+  assert.deepEqual(stale(at("192.0.2.7", "192.0.2.8"), at("192.0.2.8")), ["192.0.2.7:53 a:5353"]);
+});
+
 test("a connection to a removed endpoint is kept, unless it is unanswered or its node is unreachable", () => {
   const abandoned = (ip: string, isAnswered: boolean, endsConnections: boolean) =>
     isAbandoned(
@@ -48,14 +55,11 @@ test("a connection to a removed endpoint is kept, unless it is unanswered or its
 
 function stale(before: ServicePort[], after: ServicePort[]): string[] {
   const targets = changedTargets(targetsOf(before, "udp"), targetsOf(after, "udp"));
+  const isStale = staleFlowTest(targets, new Set(["node"]));
   const address = (text = "") => ({ ip: text.split(":")[0]!, port: Number(text.split(":")[1]) });
   return flows.filter((flow) => {
     const [destination, target] = flow.split(" ");
-    return isStale(
-      { destination: address(destination), target: address(target), isAnswered: true },
-      targets,
-      new Set(["node"]),
-    );
+    return isStale({ destination: address(destination), target: address(target), isAnswered: true });
   });
 }
 

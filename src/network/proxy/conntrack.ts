@@ -10,7 +10,10 @@ import type { Avoidance } from "#network/liveness/reachability-tracker.ts";
 import type { Protocol } from "#network/state/objects.ts";
 import type { ServicePort } from "./service-port.ts";
 
-/** Maps each Service `ip:port`, and each NodePort as `:port`, to the valid endpoints of its flows. */
+/**
+ * Maps "PORT IP,IP,..." to the valid endpoints of the flows to that port at any of these addresses. A NodePort has no
+ * addresses. One key for each pair would take quadratic time.
+ */
 export type Targets = ReadonlyMap<string, ReadonlySet<string>>;
 
 export function targetsOf(ports: readonly ServicePort[], protocol: Protocol): Targets {
@@ -19,13 +22,14 @@ export function targetsOf(ports: readonly ServicePort[], protocol: Protocol): Ta
     if (each.protocol !== protocol) continue;
     const { port, endpoints, localEndpoints, drainingEndpoints } = each;
     const internal = [...(each.internalLocal ? localEndpoints : endpoints), ...drainingEndpoints];
-    targets.set(key({ ip: each.clusterIP, port }), new Set(internal.map(key)));
+    targets.set(`${port} ${each.clusterIP}`, new Set(internal.map(key)));
     // Clients inside the cluster can reach any endpoint, even with `externalTrafficPolicy: Local`.
     const external = new Set(
       [...endpoints, ...drainingEndpoints, ...(each.externalLocal ? localEndpoints : [])].map(key),
     );
-    for (const ip of [...each.externalIPs, ...each.loadBalancerIPs]) targets.set(key({ ip, port }), external);
-    if (each.nodePort !== undefined) targets.set(`:${each.nodePort}`, external);
+    const addresses = [...each.externalIPs, ...each.loadBalancerIPs];
+    if (addresses.length > 0) targets.set(`${port} ${addresses.join()}`, external);
+    if (each.nodePort !== undefined) targets.set(`${each.nodePort} `, external);
   }
   return targets;
 }
@@ -49,15 +53,23 @@ export function changedTargets(before: Targets, after: Targets): Targets {
 }
 
 /** `nodeIPs` are the addresses that serve NodePorts. Flows to the same port of another host are ignored. */
-export function isStale(
-  { destination, target }: Flow,
-  targets: Targets,
-  nodeIPs: ReadonlySet<string>,
-): boolean {
-  const allowed =
-    targets.get(key(destination)) ??
-    (nodeIPs.has(destination.ip) ? targets.get(`:${destination.port}`) : undefined);
-  return allowed !== undefined && !allowed.has(key(target));
+export function staleFlowTest(targets: Targets, nodeIPs: ReadonlySet<string>): (flow: Flow) => boolean {
+  const byList = new Map<string, Map<number, ReadonlySet<string>>>();
+  for (const [name, allowed] of targets) {
+    const [port, list = ""] = name.split(" ");
+    byList.getOrInsertComputed(list, () => new Map()).set(Number(port), allowed);
+  }
+  const byAddress = new Map<string, Map<number, ReadonlySet<string>>[]>();
+  for (const [list, ports] of byList)
+    for (const ip of list.split(",")) byAddress.getOrInsert(ip, []).push(ports);
+  const find = (ip: string, port: number) =>
+    byAddress.get(ip)?.flatMap((ports) => ports.get(port) ?? []) ?? [];
+  return ({ destination: { ip, port }, target }) => {
+    // After a change of a Service's addresses, one that remains is in the old list and in the new one.
+    const own = find(ip, port);
+    const candidates = own.length === 0 && nodeIPs.has(ip) ? find("", port) : own;
+    return candidates.length > 0 && !candidates.some((allowed) => allowed.has(key(target)));
+  };
 }
 
 /**

@@ -41,26 +41,32 @@ export function grantExternalAddresses(
   const grants = new Map<string, AddressGrant>();
   for (const [key, ports] of services) grants.set(key, { ports: ports.map((port) => ({ ...port })) });
   const isInternal = internalAddressTest(node);
-  const owners = new Map<string, string>();
+  /** The Service of each address, by protocol and port. */
+  const owners = new Map<string, Map<string, string>>();
   for (const field of ["loadBalancerIPs", "externalIPs"] as const) {
     const isUserChosen = field === "externalIPs";
-    const findConflict = (key: string, ip: string, port: ServicePort): string | undefined => {
-      if (isInternal(ip)) return "the address is in a pod, Service or loopback range";
-      if (isUserChosen ? hosts?.isUsed(ip, port) : hosts?.isReserved(ip, port))
-        return "a node uses that port";
-      const owner = owners.getOrInsert(`${ip} ${port.protocol} ${port.port}`, key);
-      return owner === key ? undefined : "another Service uses that address and port";
-    };
     for (const [key, grant] of grants)
-      for (const port of grant.ports)
-        port[field] = port[field].filter((ip) => {
+      for (const port of grant.ports) {
+        const portOwners = owners.getOrInsertComputed(`${port.protocol} ${port.port}`, () => new Map());
+        const findConflict = (ip: string): string | undefined => {
+          if (isInternal(ip)) return "the address is in a pod, Service or loopback range";
+          if (isUserChosen ? hosts?.isUsed(ip, port) : hosts?.isReserved(ip, port))
+            return "a node uses that port";
+          return portOwners.getOrInsert(ip, key) === key
+            ? undefined
+            : "another Service uses that address and port";
+        };
+        const granted = port[field].filter((ip) => {
           if (ip === port.clusterIP) return false;
-          const reason = findConflict(key, ip, port);
+          const reason = findConflict(ip);
           if (reason !== undefined)
             grant.problem ??= `${ip} port ${port.port}/${port.protocol} is ignored, because ${reason}`;
           // Only the peer knows which of its ports are free, so the packet travels there unchanged.
           return reason === undefined && !(isUserChosen && hosts?.isPeer(ip));
         });
+        // Ports keep sharing one list if they can.
+        if (granted.length < port[field].length) port[field] = granted;
+      }
   }
   return grants;
 }

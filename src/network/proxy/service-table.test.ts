@@ -8,6 +8,7 @@ import { objectKey } from "#kube/client/object-store.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { HostUsage } from "./external-addresses.ts";
 import { HostUsageReader } from "./host-usage.ts";
+import { renderRuleset } from "#network/nftables/ruleset.ts";
 import type { Service } from "#network/state/objects.ts";
 import { ServiceTable } from "./service-table.ts";
 
@@ -71,7 +72,6 @@ test("an address and port belongs to its load balancer, or else to the oldest Se
 });
 
 test("Services over budget get no rules until budget is free, and displace no others", () => {
-  const numbers = (length: number) => Array.from({ length }, (_, index) => index + 1);
   const large = ["a/1", "a/2", "a/3", "b/1"].map((key, index) =>
     service(key, numbers(3200), [`198.51.100.${index}`]),
   );
@@ -87,6 +87,24 @@ test("Services over budget get no rules until budget is free, and displace no ot
   assert.deepEqual([...table.rejected.keys()], ["c/1"]);
   assert.equal(table.allPorts().length, 3 * 3200 + 1);
 });
+
+test("the rules grow with the sum, not the product, of a Service's ports and its addresses or source ranges", () => {
+  const addresses = (count: number) => numbers(count).map((each) => `172.16.${each >> 8}.${each & 255}`);
+  const external = (count: number) => service("a/x", numbers(count), addresses(count));
+  const guarded = (count: number): Service => {
+    const { spec, ...rest } = balancer("a/x", numbers(count), [outside]);
+    return { ...rest, spec: { ...spec, loadBalancerSourceRanges: addresses(count).map((ip) => `${ip}/32`) } };
+  };
+  for (const ofSize of [external, guarded]) {
+    const length = (count: number) => renderRuleset(tableOf([ofSize(count)]).parts.takeWhole()).length;
+    assert.equal(tableOf([ofSize(160)]).rejected.size, 0);
+    assert.ok(length(160) < 2.1 * length(80), `${length(80)} and ${length(160)} characters`);
+  }
+});
+
+function numbers(length: number): number[] {
+  return Array.from({ length }, (_, index) => index + 1);
+}
 
 function service(key: string, ports: number[], externalIPs: string[]): Service {
   const [namespace = "", name = ""] = key.split("/");

@@ -4,7 +4,7 @@
 import { networkInterfaces } from "node:os";
 
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
-import { isAbandoned, isStale, targetsOf, changedTargets } from "./conntrack.ts";
+import { isAbandoned, staleFlowTest, targetsOf, changedTargets } from "./conntrack.ts";
 import { deleteFlows } from "#network/kernel/flows.ts";
 import type { Avoidance } from "#network/liveness/reachability-tracker.ts";
 import type { Protocol } from "#network/state/objects.ts";
@@ -47,11 +47,10 @@ export class StaleFlows {
     if (avoidance.dropsConnections && avoidance !== this.#lastAvoidance) this.markAll();
     if (this.#pending.size > 0) {
       const addresses = Object.values(networkInterfaces()).flatMap((each) => each ?? []);
-      const nodeIPs = new Set(addresses.map(({ address }) => address));
+      const isStale = staleFlowTest(this.#pending, new Set(addresses.map(({ address }) => address)));
       await deleteFlows(
         { family: this.#family, protocol, onlyUnanswered: protocol !== "udp" && !avoidance.dropsConnections },
-        (flow) =>
-          isStale(flow, this.#pending, nodeIPs) && (protocol === "udp" || isAbandoned(flow, avoidance)),
+        (flow) => isStale(flow) && (protocol === "udp" || isAbandoned(flow, avoidance)),
       );
     }
     this.#pending.clear();
