@@ -6,7 +6,9 @@ import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { cpuMsOf, residentMb } from "./datastore/process-time.ts";
+import { memoryOf } from "./datastore/process-memory.ts";
+import type { Memory } from "./datastore/process-memory.ts";
+import { cpuMsOf } from "./datastore/process-time.ts";
 import { median, printTable } from "./table.ts";
 
 const launcher = new URL("../trivet", import.meta.url).pathname;
@@ -22,8 +24,7 @@ function trivet(args: string[], home: string): string {
   });
 }
 
-interface IdleUsage {
-  mb: number;
+interface IdleUsage extends Memory {
   /** Percent of one core. */
   cpuPercent: number;
 }
@@ -32,10 +33,10 @@ interface IdleUsage {
 async function measureIdle(pids: readonly number[]): Promise<IdleUsage[]> {
   await delay(idleMs);
   const before = pids.map((pid) => cpuMsOf(pid));
-  const mb = pids.map(residentMb);
+  const memory = pids.map(memoryOf);
   await delay(idleMs);
   return pids.map((pid, index) => ({
-    mb: mb[index]!,
+    ...memory[index]!,
     cpuPercent: ((cpuMsOf(pid) - before[index]!) / idleMs) * 100,
   }));
 }
@@ -64,7 +65,9 @@ try {
   };
   const inCluster = await measureIdle(lab.nodes.map(({ pid }) => pid));
   const formatMemory = (nodes: readonly IdleUsage[]): string =>
-    nodes.map(({ mb }) => `${mb.toFixed(0)} MB`).join(", ");
+    nodes
+      .map(({ residentMb, privateMb }) => `${residentMb.toFixed(0)} (${privateMb.toFixed(0)}) MB`)
+      .join(", ");
   const formatCpu = (nodes: readonly IdleUsage[]): string =>
     nodes.map(({ cpuPercent }) => `${cpuPercent.toFixed(1)} %`).join(", ");
 
@@ -77,10 +80,14 @@ try {
         `${median(upSeconds).toFixed(1)} s (${Math.max(...upSeconds).toFixed(1)} s)`,
         "10 s",
       ],
-      ["resident memory, idle for 60 s, single node", formatMemory(singleNode), "135 MB"],
-      ["resident memory, idle for 60 s, each of three nodes", formatMemory(inCluster), "135 MB"],
+      ["resident (anonymous) memory, idle for 60 s, single node", formatMemory(singleNode), "100 (50) MB"],
+      [
+        "resident (anonymous) memory, idle for 60 s, each of three nodes",
+        formatMemory(inCluster),
+        "100 (50) MB",
+      ],
       ["idle CPU, % of a core, single node", formatCpu(singleNode), ""],
-      ["idle CPU, % of a core, each of three nodes", formatCpu(inCluster), ""],
+      ["idle CPU, % of a core, each of three nodes", formatCpu(inCluster), "1 %"],
     ],
   );
 } finally {

@@ -4,13 +4,12 @@
  *
  *     npm run bench -- operators --crds DIRECTORY [--seconds 300]
  */
-import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import { labSummary } from "#lab/cluster.ts";
 import { defaultDataDir } from "#lib/host/paths.ts";
 import { Kubectl } from "../e2e/harness/harness.ts";
 import { benchOptions } from "./datastore/options.ts";
-import { memoryOf } from "./datastore/process-memory.ts";
+import { memoryOf, peakResidentMb } from "./datastore/process-memory.ts";
 import { startLab } from "./lab/lab.ts";
 import { startOperators } from "./operators/workload.ts";
 import { printTable } from "./table.ts";
@@ -26,9 +25,8 @@ await using _operators = await startOperators(kubeconfig);
 await delay(seconds * 1000);
 
 const { residentMb, privateMb } = memoryOf(pid);
-const peakMb = Number(/VmHWM:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]) / 1024;
 printTable(
   `Memory in MB, ${seconds} s after three operators have started`,
   ["resident", "anonymous", "peak resident", "target"],
-  [[residentMb, privateMb, peakMb, 160].map((each) => each.toFixed(0))],
+  [[residentMb, privateMb, peakResidentMb(pid), 160].map((each) => each.toFixed(0))],
 );

@@ -2,7 +2,8 @@
  * `npm run bench` runs the default benchmarks in sequence, or the named ones (`npm run bench -- store api`). Each
  * prints its own table. `--quick`, `--seconds N` and `--rounds N` are passed to all of them; `--lab` applies to `api`.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
- * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So does `replication`.
+ * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
+ * `sizing` and `soak`, which takes two hours.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -66,6 +67,8 @@ const all = [
   "busy",
   "churn",
   "operators",
+  "sizing",
+  "soak",
   "connections",
   "install",
   "replication",
@@ -90,6 +93,8 @@ const needsTestHost = [
   "busy",
   "churn",
   "operators",
+  "sizing",
+  "soak",
   "install",
 ];
 const { values, positionals } = parseArgs({

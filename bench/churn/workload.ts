@@ -65,7 +65,7 @@ async function runWorkload(api: ApiClient, namespace: string, widgets: ResourceN
   );
 }
 
-async function remove(api: ApiClient, resource: ResourceName, name: string): Promise<void> {
+export async function remove(api: ApiClient, resource: ResourceName, name: string): Promise<void> {
   await api.delete(resource, undefined, name);
   await waitFor(`${name} is deleted`, async () => {
     const { items } = await api.list(resource, { fieldSelector: `metadata.name=${name}` });

@@ -12,6 +12,10 @@ export function memoryOf(pid: number): Memory {
   return { residentMb: field(text, "Rss") / 1024, privateMb: field(text, "Anonymous") / 1024 };
 }
 
+export function peakResidentMb(pid: number): number {
+  return field(readFileSync(`/proc/${pid}/status`, "utf8"), "VmHWM") / 1024;
+}
+
 function field(text: string, name: string): number {
   return Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(text)?.[1] ?? NaN);
 }

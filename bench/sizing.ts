@@ -1,0 +1,84 @@
+/**
+ * Measures three control-plane nodes under a memory limit, with 3 hollow nodes, 100 pods and 50 CRDs, and with ten times
+ * as many. The limit covers all processes and the page cache of a host. The peer is one replica each of kube-apiserver,
+ * kube-controller-manager, kube-scheduler and etcd, without a limit, a kubelet or kube-proxy.
+ *
+ *     npm run bench -- sizing [--quick] [--seconds 120]
+ */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { hostCgroups } from "#lab/cgroups.ts";
+import { labSummary } from "#lab/cluster.ts";
+import type { Lab } from "#lab/lab.ts";
+import { defaultDataDir } from "#lib/host/paths.ts";
+import { must } from "../e2e/harness/harness.ts";
+import { hasUpstream } from "../scripts/upstream.ts";
+import { benchOptions, logProgress } from "./datastore/options.ts";
+import { startLab } from "./lab/lab.ts";
+import { measureAtScale } from "./sizing/workload.ts";
+import type { Usage } from "./sizing/workload.ts";
+import { printTable } from "./table.ts";
+
+const { quick, seconds } = benchOptions({ seconds: 120, rounds: 1 });
+const sizes = [
+  { scale: 1, limitMib: 384 },
+  { scale: 10, limitMib: 768 },
+].slice(0, quick ? 1 : undefined);
+
+const rows: string[][] = [];
+for (const { scale, limitMib } of sizes) {
+  logProgress(`Trivet at ${scale} times the usual size`);
+  const lab = await startLab();
+  limitMemory(lab, limitMib);
+  const { nodes, kubeconfig } = labSummary(lab, { dataDir: defaultDataDir });
+  const own = await measureAtScale(
+    kubeconfig,
+    nodes.map(({ pid }) => pid),
+    { scale, seconds },
+  );
+  await lab.down();
+  rows.push([
+    `${scale}`,
+    `Trivet's three nodes, within ${limitMib} MiB each`,
+    ...cellsOf(own, (values) => values),
+  ]);
+  if (!hasUpstream) continue;
+  logProgress(`upstream at ${scale} times the usual size`);
+  const script = [
+    ...process.execArgv,
+    join(import.meta.dirname, "sizing/upstream.ts"),
+    `${scale}`,
+    `${seconds}`,
+  ];
+  const upstream = JSON.parse(await must(process.execPath, script, { timeoutMs: 3_600_000 })) as Usage[];
+  rows.push([
+    `${scale}`,
+    "upstream's four processes",
+    ...cellsOf(upstream, (values) => [values.reduce((a, b) => a + b)]),
+  ]);
+}
+printTable(
+  "The control plane at a multiple of 3 nodes, 100 pods and 50 CRDs",
+  ["size", "processes", "resident, MB", "peak, MB", "CPU, % of a core"],
+  rows,
+);
+
+function limitMemory(lab: Lab, limitMib: number): void {
+  for (const { name } of lab.hosts) {
+    const files = hostCgroups(lab.id, name).flatMap((path) => [
+      `${path}/memory.max`,
+      `${path}/memory.limit_in_bytes`,
+    ]);
+    const file = files.find((each) => existsSync(each));
+    if (file === undefined) throw new Error("this machine has no memory controller");
+    writeFileSync(file, String(limitMib << 20));
+  }
+}
+
+function cellsOf(usage: readonly Usage[], combine: (values: number[]) => number[]): string[] {
+  return (["residentMb", "peakMb", "cpuPercent"] as const).map((key) =>
+    combine(usage.map((each) => each[key]))
+      .map((value) => value.toFixed(key === "cpuPercent" ? 1 : 0))
+      .join(", "),
+  );
+}

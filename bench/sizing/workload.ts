@@ -1,0 +1,121 @@
+/** Fills a control plane with hollow nodes, pods and CRDs, and measures its processes while the pods are replaced. */
+import { setTimeout as delay } from "node:timers/promises";
+import { createClient } from "#kube/client/client.ts";
+import { httpsTransport } from "#kube/client/https-transport.ts";
+import { readKubeconfig } from "#kube/client/kubeconfig.ts";
+import type { ApiClient, ResourceName } from "#kube/client/types.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
+import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
+import { isReady, resources } from "#lab/drill/cluster.ts";
+import { HollowAgents } from "#lab/hollow/agents.ts";
+import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
+import { structural } from "../../e2e/api/large-crds.ts";
+import { quiet } from "../../e2e/harness/containers.ts";
+import { waitFor } from "../../e2e/harness/harness.ts";
+import { memoryOf, peakResidentMb } from "../datastore/process-memory.ts";
+import { scheduledMsOf } from "../datastore/process-time.ts";
+
+export interface Usage {
+  residentMb: number;
+  peakMb: number;
+  /** Of one core. */
+  cpuPercent: number;
+}
+
+/** The usual size. Each Deployment has a Service, and each CRD has objects. */
+const usual = { nodes: 3, deployments: 20, replicas: 5, crds: 50, objectsPerCrd: 2 };
+/** Each pod is replaced once in this time. */
+const podLifetimeMs = 1_200_000;
+const namespace = "default";
+const timeoutMs = 120_000;
+const deployments = { group: "apps", version: "v1", plural: "deployments" };
+const crds = { group: "apiextensions.k8s.io", version: "v1", plural: "customresourcedefinitions" };
+
+/** Waits `seconds` for the control plane to settle, and then measures for as long. */
+export async function measureAtScale(
+  kubeconfig: string,
+  pids: readonly number[],
+  { scale, seconds }: { scale: number; seconds: number },
+): Promise<Usage[]> {
+  await using stack = new AsyncDisposableStack();
+  const transport = httpsTransport({ ...readKubeconfig(kubeconfig).transport, pingIntervalMs: timeoutMs });
+  stack.defer(() => transport.close());
+  const client = createClient({ transport: transport.handler, userAgent: "sizing", deadlineMs: timeoutMs });
+  const ports = { clock: systemClock, random: systemRandom, logger: quiet };
+  const agents = new HollowAgents({
+    ...ports,
+    client,
+    count: scale * usual.nodes,
+    delays: { startMs: 0, stopMs: 0 },
+  });
+  stack.defer(() => agents.stop());
+  await agents.start();
+  for (let index = 0; index < scale * usual.crds; index++) await addCrd(client, index);
+  for (let index = 0; index < scale * usual.deployments; index++) await addDeployment(client, `web-${index}`);
+  const pods = await waitFor("all pods", async () => {
+    const { items } = await client.list<Pod>(resources.pods, { namespace });
+    return items.filter(isReady).length === scale * usual.deployments * usual.replicas && items;
+  });
+
+  const replacePod = (): void => void client.delete(resources.pods, namespace, pods.pop()!.metadata.name!);
+  stack.use(setInterval(replacePod, podLifetimeMs / pods.length));
+  await delay(seconds * 1000);
+  const cpuMs = pids.map(scheduledMsOf);
+  await delay(seconds * 1000);
+  return pids.map((pid, index) => ({
+    residentMb: memoryOf(pid).residentMb,
+    peakMb: peakResidentMb(pid),
+    cpuPercent: (scheduledMsOf(pid) - cpuMs[index]!) / seconds / 10,
+  }));
+}
+
+/** Ten CRDs share a group. Their schema is that of a container, with descriptions. */
+async function addCrd(api: ApiClient, index: number): Promise<void> {
+  const kind = `Widget${index % 10}`;
+  const resource: ResourceName = {
+    group: `g${Math.floor(index / 10)}.example.com`,
+    version: "v1",
+    plural: `${kind.toLowerCase()}s`,
+  };
+  const { group, version, plural } = resource;
+  const openAPIV3Schema = {
+    type: "object",
+    properties: { spec: structural("io.k8s.api.core.v1.Container") },
+  };
+  const versions = [{ name: version, served: true, storage: true, schema: { openAPIV3Schema } }];
+  await api.create<KubeObject>(crds, {
+    metadata: { name: `${plural}.${group}` },
+    spec: { group, scope: "Namespaced", names: { kind, plural }, versions },
+  });
+  await waitFor(`${plural}.${group} is served`, () => api.list(resource));
+  for (let each = 0; each < usual.objectsPerCrd; each++) {
+    const name = `item-${each}`;
+    await api.create<KubeObject>(resource, {
+      apiVersion: `${group}/v1`,
+      kind,
+      metadata: { namespace, name },
+      spec: { name },
+    });
+  }
+}
+
+async function addDeployment(api: ApiClient, name: string): Promise<void> {
+  const metadata = { namespace, name };
+  const labels = { app: name };
+  const spec = {
+    nodeSelector: { "hollow.trivet.dev/node": "true" },
+    containers: [{ name: "main", image: "web" }],
+  };
+  await api.create<KubeObject>(resources.services, {
+    metadata,
+    spec: { selector: labels, ports: [{ port: 80 }] },
+  });
+  await api.create<KubeObject>(deployments, {
+    metadata,
+    spec: {
+      replicas: usual.replicas,
+      selector: { matchLabels: labels },
+      template: { metadata: { labels }, spec },
+    },
+  });
+}
