@@ -7,8 +7,9 @@ import { processesOutsideContainers } from "./cgroups.ts";
 import { identifyProcess } from "./processes.ts";
 import type { ProcessId } from "./processes.ts";
 
+/** A node runs from a bundle, or else from the source. */
 export function findNodeProcess(labId: string, host: string): ProcessId | undefined {
-  return findProcess(labId, host, /\/src\/main\/trivet\.[jt]s serve\b/);
+  return findProcess(labId, host, /\/(src\/main\/trivet\.[jt]s|trivet\.mjs) serve\b/);
 }
 
 export function findContainerd(labId: string, host: string): ProcessId | undefined {
