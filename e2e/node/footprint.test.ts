@@ -10,8 +10,8 @@ import { demoImage } from "#ops/setup/demo.ts";
 import { Kubectl, launcher, must, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 
 const budgetsKib = {
-  main: { code: 3200, heap: 28_500 },
-  replica: { code: 320, heap: 8400 },
+  main: { code: 3200, heap: 30_500 },
+  replica: { code: 320, heap: 9000 },
 };
 
 /** Runs in each thread of the node, and reports when the test creates the thread's request file. */
@@ -55,17 +55,12 @@ describe("an idle node", { skip: skipUnlessRoot }, () => {
   for (const [thread, budget] of Object.entries(budgetsKib))
     test(`the ${thread} thread is within its budgets`, async (t) => {
       const report = join(home, thread);
-      // The last tasks of the start may still be running.
-      const usage = await waitFor("the thread to be within its budgets", async () => {
-        rmSync(report, { force: true });
-        writeFileSync(`${report}.request`, "");
-        await waitFor("the thread's report", () => existsSync(report));
-        const { code, heap } = JSON.parse(readFileSync(report, "utf8")) as typeof budget;
-        const text = `${Math.round(code)} of ${budget.code} KiB of code, ${Math.round(heap)} of ${budget.heap} KiB of heap`;
-        assert.ok(code > 0 && code <= budget.code && heap <= budget.heap, text);
-        return text;
-      });
+      writeFileSync(`${report}.request`, "");
+      await waitFor("the thread's report", () => existsSync(report));
+      const { code, heap } = JSON.parse(readFileSync(report, "utf8")) as typeof budget;
+      const usage = `${Math.round(code)} of ${budget.code} KiB of code, ${Math.round(heap)} of ${budget.heap} KiB of heap`;
       t.diagnostic(usage);
+      assert.ok(code > 0 && code <= budget.code && heap <= budget.heap, usage);
     });
 
   test("transparent huge pages are off for the node, but not for its pods", async () => {

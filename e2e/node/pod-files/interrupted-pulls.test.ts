@@ -168,7 +168,7 @@ async function startHalfPull(stack: AsyncDisposableStack, dir: string, store: Im
     },
     async cancel(): Promise<void> {
       abort.abort();
-      await assert.rejects(result, /cancelled/i);
+      await assert.rejects(result, /code = Canceled/);
     },
     /** Pulls again, and returns the offset from which the layer was requested. */
     async complete(change = (rest: Buffer) => rest): Promise<number> {

@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
+import { buildBundle } from "#main/bundle/build.ts";
 import { version } from "#lib/base/version.ts";
 import { must, root } from "../../harness/harness.ts";
 
@@ -89,8 +90,9 @@ export async function changedPackage(
 ): Promise<string> {
   const directory = mkdtempSync(`${file}-`);
   await must("tar", ["-xzf", file, "-C", directory]);
-  const changed = join(directory, "package", path);
-  writeFileSync(changed, change(readFileSync(changed, "utf8")));
+  const tree = join(directory, "package");
+  writeFileSync(join(tree, path), change(readFileSync(join(tree, path), "utf8")));
+  if (path.startsWith("src/")) await buildBundle({ tree, extension: ".js", directory: join(tree, "bundle") });
   // Use a separate directory, because the original's SHA256SUMS does not list the copy.
   const copy = join(directory, "changed.tgz");
   await must("tar", ["-I", "gzip -1", "-cf", copy, "-C", directory, "package"]);
