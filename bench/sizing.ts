@@ -42,6 +42,7 @@ for (const { scale, limitMib } of sizes) {
     `Trivet's three nodes, within ${limitMib} MiB each`,
     ...cellsOf(own, (values) => values),
   ]);
+  logProgress(rows.at(-1)!.join(" | "));
   if (!hasUpstream) continue;
   logProgress(`upstream at ${scale} times the usual size`);
   const script = [

@@ -22,6 +22,8 @@ export interface Usage {
   cpuPercent: number;
 }
 
+type CustomResource = ResourceName & { kind: string };
+
 /** The usual size. Each Deployment has a Service, and each CRD has objects. */
 const usual = { nodes: 3, deployments: 20, replicas: 5, crds: 50, objectsPerCrd: 2 };
 /** Each pod is replaced once in this time. */
@@ -50,7 +52,10 @@ export async function measureAtScale(
   });
   stack.defer(() => agents.stop());
   await agents.start();
-  for (let index = 0; index < scale * usual.crds; index++) await addCrd(client, index);
+  // kube-apiserver delays the writes to a new CRD by two seconds, so all CRDs come first.
+  const custom: CustomResource[] = [];
+  for (let index = 0; index < scale * usual.crds; index++) custom.push(await addCrd(client, index));
+  for (const resource of custom) await addObjects(client, resource);
   for (let index = 0; index < scale * usual.deployments; index++) await addDeployment(client, `web-${index}`);
   const pods = await waitFor("all pods", async () => {
     const { items } = await client.list<Pod>(resources.pods, { namespace });
@@ -70,7 +75,7 @@ export async function measureAtScale(
 }
 
 /** Ten CRDs share a group. Their schema is that of a container, with descriptions. */
-async function addCrd(api: ApiClient, index: number): Promise<void> {
+async function addCrd(api: ApiClient, index: number): Promise<CustomResource> {
   const kind = `Widget${index % 10}`;
   const resource: ResourceName = {
     group: `g${Math.floor(index / 10)}.example.com`,
@@ -87,6 +92,11 @@ async function addCrd(api: ApiClient, index: number): Promise<void> {
     metadata: { name: `${plural}.${group}` },
     spec: { group, scope: "Namespaced", names: { kind, plural }, versions },
   });
+  return { ...resource, kind };
+}
+
+async function addObjects(api: ApiClient, { kind, ...resource }: CustomResource): Promise<void> {
+  const { group, plural } = resource;
   await waitFor(`${plural}.${group} is served`, () => api.list(resource));
   for (let each = 0; each < usual.objectsPerCrd; each++) {
     const name = `item-${each}`;
