@@ -1,7 +1,8 @@
 /**
  * Assembles an nftables table from named parts, such as one per Service, so that the cost of an update depends on the
  * changed parts and not on the table's size. Parts may share chains, collections (sets and maps) and elements. An item
- * exists while any part defines it. If definitions conflict, the part whose name sorts last wins, except in a collective chain. Pure.
+ * exists while any part defines it. If definitions conflict, the part whose name sorts last wins, except in a
+ * collective chain. Pure.
  */
 import { emptyRuleset, renderChange } from "./ruleset.ts";
 import type { Chain, Collection, Ruleset } from "./ruleset.ts";

@@ -14,7 +14,7 @@ import type { Lookup, ProxyNode } from "./compile-hooks.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
-import { hasExternalAddress } from "./external-addresses.ts";
+import { externalAddressesOf, hasExternalAddress } from "./external-addresses.ts";
 import { sharedEndpointsMax } from "./service-port.ts";
 import type { ServiceEndpoint, ServicePort } from "./service-port.ts";
 
@@ -99,10 +99,6 @@ function routeAddresses(map: AddressMap, routes: readonly (PortContext & { verdi
   rules.push(
     `${familySyntax[node.family].ip} daddr { ${[...new Set(addresses)].join(", ")} } meta l4proto . th dport vmap { ${choices.join(", ")} }`,
   );
-}
-
-function externalAddressesOf({ externalIPs, loadBalancerIPs }: ServicePort): string[] {
-  return [...externalIPs, ...loadBalancerIPs];
 }
 
 /**

@@ -8,6 +8,7 @@
 import type { Address, Flow } from "#network/kernel/flows.ts";
 import type { Avoidance } from "#network/liveness/reachability-tracker.ts";
 import type { Protocol } from "#network/state/objects.ts";
+import { externalAddressesOf } from "./external-addresses.ts";
 import type { ServicePort } from "./service-port.ts";
 
 /**
@@ -27,7 +28,7 @@ export function targetsOf(ports: readonly ServicePort[], protocol: Protocol): Ta
     const external = new Set(
       [...endpoints, ...drainingEndpoints, ...(each.externalLocal ? localEndpoints : [])].map(key),
     );
-    const addresses = [...each.externalIPs, ...each.loadBalancerIPs];
+    const addresses = externalAddressesOf(each);
     if (addresses.length > 0) targets.set(`${port} ${addresses.join()}`, external);
     if (each.nodePort !== undefined) targets.set(`${each.nodePort} `, external);
   }

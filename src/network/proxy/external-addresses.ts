@@ -25,6 +25,10 @@ export interface AddressGrant {
   problem?: string;
 }
 
+export function externalAddressesOf({ externalIPs, loadBalancerIPs }: ServicePort): string[] {
+  return [...externalIPs, ...loadBalancerIPs];
+}
+
 export function hasExternalAddress({ externalIPs, loadBalancerIPs }: ServicePort): boolean {
   return externalIPs.length > 0 || loadBalancerIPs.length > 0;
 }
