@@ -150,6 +150,23 @@ export class GrpcChannel implements Disposable {
     }
   }
 
+  /** Follows a stream, and returns a function that cancels it. `onEnd` is called once, unless it is cancelled. */
+  watch(
+    method: ProtoMethod,
+    request: object,
+    onResponse: (response: never) => void,
+    onEnd: (error: unknown) => void,
+    options?: Pick<CallOptions, "metadata">,
+  ): () => void {
+    const controller = new AbortController();
+    const { signal } = controller;
+    const end = (error: unknown): void => {
+      if (!signal.aborted) onEnd(error ?? new Error("the stream has ended"));
+    };
+    this.stream(method, request, onResponse, { ...options, signal }).then(end, end);
+    return () => controller.abort();
+  }
+
   /** Open calls continue. */
   close(): void {
     this.#isClosed = true;

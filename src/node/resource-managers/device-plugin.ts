@@ -1,7 +1,7 @@
 /** A gRPC client for one registration of a device plugin. */
 import { methodOf, unixChannel } from "#lib/grpc/channel.ts";
 import type { GrpcChannel } from "#lib/grpc/channel.ts";
-import { watchStream, services } from "./plugin-grpc.ts";
+import { services } from "./plugin-grpc.ts";
 import type { Device, DeviceChoice } from "./plan/devices.ts";
 import type { DeviceAccess } from "./plan/allocation.ts";
 
@@ -45,12 +45,7 @@ export class DevicePlugin {
         })),
       );
     };
-    this.#stop = watchStream(
-      this.#channel,
-      methodOf(services.devicePlugin, "ListAndWatch"),
-      onMessage,
-      onEnd,
-    );
+    this.#stop = this.#channel.watch(methodOf(services.devicePlugin, "ListAndWatch"), {}, onMessage, onEnd);
   }
 
   /** Returns the plugin's preferred devices, or an empty list if it has no preference. */

@@ -6,7 +6,7 @@ import type { GrpcChannel, ServiceName } from "#lib/grpc/channel.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { grpcCodeOf } from "#lib/grpc/errors.ts";
 import type { Plugin } from "#node/plugin-registry/handshake.ts";
-import { watchStream, services } from "./plugin-grpc.ts";
+import { services } from "./plugin-grpc.ts";
 import type { ClaimedDevice } from "./checkpoint.ts";
 import type { HardwareContext } from "./context.ts";
 
@@ -119,9 +119,9 @@ export class DraDriver {
       if (grpcCodeOf(error) !== "Unimplemented")
         this.#rewatch = this.#context.clock.setTimer(rewatchDelayMs, () => this.#watchHealth());
     };
-    this.#stopWatching = watchStream(
-      this.#channel,
+    this.#stopWatching = this.#channel.watch(
       methodOf(services.driverHealth, "NodeWatchResources"),
+      {},
       (report: Report) => this.#updateHealth(report),
       onEnd,
     );

@@ -1,13 +1,12 @@
 /**
- * Names the plugins' gRPC services, serves the kubelet's, and watches the plugins' streams. The server uses
+ * Names the plugins' gRPC services, and serves the kubelet's. The server uses
  * Trivet's own HTTP/2, because Go clients send the socket path as the authority, which Node's HTTP/2 rejects.
  */
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { methodOf } from "#lib/grpc/channel.ts";
-import type { GrpcChannel, ServiceName } from "#lib/grpc/channel.ts";
-import type { ProtoMethod } from "#lib/protobuf/proto-file.ts";
+import type { ServiceName } from "#lib/grpc/channel.ts";
 import type { Method } from "#lib/http2/grpc/call.ts";
 import { frameMessage } from "#lib/http2/grpc/message-reader.ts";
 import { routeCall } from "#lib/http2/grpc/route.ts";
@@ -50,21 +49,4 @@ export function createGrpcHandler(
     serveSocket(socket, (stream, headers) => routeCall(stream, headers, methods, settings), limits);
     socket.resume();
   };
-}
-
-/**
- * Calls a server-streaming method and returns a function that cancels it. `onEnd` is called once, unless the call is
- * cancelled.
- */
-export function watchStream(
-  channel: GrpcChannel,
-  method: ProtoMethod,
-  onMessage: (message: never) => void,
-  onEnd: (error: unknown) => void,
-): () => void {
-  const watch = new AbortController();
-  const end = (error: unknown) =>
-    void (watch.signal.aborted || onEnd(error ?? new Error("the stream has ended")));
-  channel.stream(method, {}, onMessage, { signal: watch.signal }).then(end, end);
-  return () => watch.abort();
 }

@@ -450,18 +450,9 @@ export class RuntimeClient {
   }
 
   #watch(topics: string, onEvent: (envelope: Envelope) => void, onEnd: () => void): () => void {
-    const watch = new AbortController();
-    const end = () => void (watch.signal.aborted || onEnd());
-    const options = { metadata: inCriNamespace(), signal: watch.signal };
-    this.channel
-      .stream(
-        methodOf(containerdService("Events"), "Subscribe"),
-        { filters: [`topic~="${topics}"`] },
-        onEvent,
-        options,
-      )
-      .then(end, end);
-    return () => watch.abort();
+    const method = methodOf(containerdService("Events"), "Subscribe");
+    const request = { filters: [`topic~="${topics}"`] };
+    return this.channel.watch(method, request, onEvent, () => onEnd(), { metadata: inCriNamespace() });
   }
 
   close(): void {
