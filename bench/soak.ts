@@ -15,20 +15,24 @@ import { median, printTable } from "./table.ts";
 
 const { seconds } = benchOptions({ seconds: 7200, rounds: 1 });
 const periods = 4;
+/** A fixed rate keeps the trash and the history at one size, whatever the machine's speed. */
+const roundIntervalMs = 15_000;
 const leaderChangeIntervalMs = 300_000;
 /** From the second period to the last. The first is the warm-up. */
 const maxGrowth = 0.1;
 
 const lab = await startLab();
-// The trash would keep each deleted volume for a day.
-await lab.mustRun("n1", [launcher, "up", "--volume-trash", "1m"]);
+// By default, the trash, the history and the audit log take days to reach their limits.
+await lab.mustRun("n1", [launcher, "up", "--volume-trash", "1m", "--undo-history", "10m"]);
+for (const { name } of lab.status())
+  await lab.mustRun(name, [launcher, "up", "--audit-log-maxsize", "1", "--audit-log-maxbackup", "1"]);
 const samples = Array.from({ length: periods }, (): number[][] => []);
 const startMs = performance.now();
 const periodNow = (): number => Math.floor((periods * (performance.now() - startMs)) / 1000 / seconds);
 let rounds = 0;
 let leaderChanges = 0;
 for (let period = 0; period < periods; period = periodNow()) {
-  await withApi(lab, (api) => churnOnce(api, `soak-${++rounds}`));
+  await Promise.all([withApi(lab, (api) => churnOnce(api, `soak-${++rounds}`)), delay(roundIntervalMs)]);
   samples[period]!.push(await sample(lab));
   logProgress(`round ${rounds}: ${samples[period]!.at(-1)!.map(Math.round).join(", ")}`);
   if (performance.now() - startMs < (leaderChanges + 1) * leaderChangeIntervalMs) continue;

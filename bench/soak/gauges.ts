@@ -31,7 +31,11 @@ export const gauges: readonly Gauge[] = [
   disk("datastore", "replica"),
   disk("undo journal", "undo"),
   disk("audit log", "audit"),
-  disk("the rest", "--exclude=./replica --exclude=./undo --exclude=./audit . /var/log /var/lib/kubelet"),
+  disk("volumes and trash", "storage"),
+  disk(
+    "the rest",
+    "--exclude=./replica --exclude=./undo --exclude=./audit --exclude=./storage . /var/log /var/lib/kubelet",
+  ),
 ];
 
 /** Returns the sum over all nodes for each gauge. */
