@@ -3,6 +3,7 @@
  * are below /project, so that links to them work offline.
  */
 import { join } from "node:path";
+import { slug } from "github-slugger";
 import { resolveLink } from "./page.ts";
 import type { Page } from "./page.ts";
 
@@ -12,9 +13,11 @@ export interface SidebarSection {
   items: { text: string; link: string }[];
 }
 
-/** Makes a section of each heading of the index, with the links below that heading. */
+/** Makes a section of each heading of the index, with the links below it. The introduction below the title is omitted. */
 export function sidebarOf(index: Page): SidebarSection[] {
-  const sections = Map.groupBy(index.links, ({ section }) => section);
+  const [title] = index.anchors;
+  const entries = index.links.filter(({ section }) => slug(section) !== title);
+  const sections = Map.groupBy(entries, ({ section }) => section);
   return Array.from(sections, ([text, links], position) => ({
     text,
     collapsed: position > 0,
