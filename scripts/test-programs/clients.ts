@@ -22,6 +22,8 @@ export const objectStorage = condaEnvironment("object-storage-1", ["minio-server
 
 export const actionlint = condaEnvironment("actionlint-1", ["actionlint=1.7.12"]);
 
+export const dockerCompose = condaEnvironment("compose-1", ["docker-compose=5.5.1"]);
+
 export const postgresPrograms = condaEnvironment("postgresql-17.6", ["postgresql=17.6"]);
 
 /** The restic of Debian 13. Most tests use the host distribution's restic, which may be as old as 0.14. */

@@ -4,7 +4,7 @@
  */
 import { cpSync, existsSync } from "node:fs";
 import { join } from "node:path";
-import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
+import { unpackPackages } from "#lib/host/unpacked-packages.ts";
 import { isCompleteNginx, layout, nginxPackages } from "#ingress/node/installation.ts";
 
 const cache = new URL("../../node_modules/.cache/trivet-tests/ingress", import.meta.url).pathname;

@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { findExecutable } from "#lib/host/paths.ts";
-import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
+import { unpackPackages } from "#lib/host/unpacked-packages.ts";
 import { requireFreeSpace } from "./free-space.ts";
 
 export const binaryName = "docker-registry";

@@ -88,6 +88,20 @@ export async function restartCommand(
   await startCommand(context, flags);
 }
 
+export async function updateProgramsCommand(
+  context: CommandContext,
+  flags: { dataDir: string; timeout: number },
+): Promise<void> {
+  requireRoot("update-programs");
+  const { describeUpdate, updatePrograms } = await import("#ops/service/unpacked-programs.ts");
+  const { updates, errors } = await updatePrograms(flags.dataDir);
+  for (const update of updates) context.print(`updated ${describeUpdate(update)}`);
+  // A node replaces its nginx and its registry server when it starts.
+  if (updates.length > 0 && isStarted(flags.dataDir)) await restartCommand(context, flags);
+  if (errors.length > 0) throw new Error(errors.join("; "));
+  if (updates.length === 0) context.print("no unpacked program has an update");
+}
+
 interface RemovalFlags {
   dataDir: string;
   yes?: boolean;

@@ -30,6 +30,10 @@ export function addNodeCommands(program: Command, context: CommandContext): void
     .option("--address <ip>", "new address of this node, if it has changed")
     .option("--peers <list>", "new addresses of other nodes: NAME=ADDRESS,NAME=ADDRESS")
     .action(async (flags) => (await import("./actions.ts")).restartCommand(context, flags));
+  dataDir(program.command("update-programs"))
+    .description("update nginx, restic and the other programs that this node has unpacked, and restart it")
+    .addOption(timeout())
+    .action(async (flags) => (await import("./actions.ts")).updateProgramsCommand(context, flags));
   dataDir(program.command("reset").description("remove the node with all its containers and data"))
     .option("--yes", "confirm the removal")
     .option(...discardLastCopyFlag)

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { nextBackoffMs } from "#lib/base/backoff.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { flushTrees } from "#lib/host/flush-trees.ts";
-import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
+import { unpackPackages, versionsFile } from "#lib/host/unpacked-packages.ts";
 import { bundledRuntimeDir } from "#lib/host/paths.ts";
 import { packageOf } from "#lib/host/programs.ts";
 
@@ -64,7 +64,9 @@ export function isCompleteNginx(root: string): boolean {
 
 /** Returns a hash that identifies the build. Switching to another build requires a restart instead of a reload. */
 export function buildIdOf(root: string): string {
-  return hash("sha256", requiredFiles.map((path) => digestOf(join(root, path))).join());
+  // The versions also cover the libraries. The host's installation has no such file.
+  const files = [...requiredFiles, versionsFile].map((path) => join(root, path)).filter(existsSync);
+  return hash("sha256", files.map(digestOf).join());
 }
 
 const digests = new Map<string, { stamp: string; digest: string }>();

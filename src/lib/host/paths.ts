@@ -18,31 +18,56 @@ export const systemDirectories = [
 const cniDirectories = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni", "/usr/local/lib/cni"];
 export const cniPlugins = ["host-local", "bridge", "loopback", "portmap"] as const;
 
-/**
- * Returns the directory in which the release archive bundles containerd and the host tools, or undefined for other
- * installations. The node's release symlink is preferred, because shims keep their PATH and outlive the release that
- * started them.
- */
+/** Where each kind of package has its containerd and runc. Earlier releases take `runtime` for the whole archive's. */
+export const containerdDirectories = { archive: "runtime/bin", deb: "containerd" };
+
+/** Returns the directory in which the release archive bundles the host tools, or undefined for other installations. */
 export function bundledRuntimeDir(): string | undefined {
-  return [process.env["TRIVET_RELEASE_LINK"], process.env["TRIVET_ROOT"]]
-    .flatMap((root) => (root !== undefined && isAbsolute(root) ? join(root, "runtime") : []))
-    .find((directory) => existsSync(directory));
+  return ownTrees()
+    .map((tree) => join(tree, "runtime"))
+    .find(existsSync);
+}
+
+/** Returns the directory with the containerd and runc of the first release tree that has them. */
+export function bundledContainerdDir(trees: readonly string[] = ownTrees()): string | undefined {
+  return trees
+    .flatMap((tree) => Object.values(containerdDirectories).map((each) => join(tree, each)))
+    .find(existsSync);
+}
+
+/** Returns the search path: bundled binaries, the host's, and bundled fallbacks. */
+export function executableDirectories(): string[] {
+  const first = bundledContainerdDir();
+  return [...new Set([...(first ? [first] : []), ...hostDirectories(), ...bundled("fallback")])];
 }
 
 /**
- * Returns the search path: bundled binaries, PATH, the system directories (which cron and `su` omit from PATH), and
- * bundled fallbacks. It never includes the working directory.
+ * Returns PATH and the system directories, which cron and `su` omit from it. Leaves out the working directory, and what a
+ * parent process has added from its own release.
  */
-export function executableDirectories(): string[] {
-  const fromPath = (process.env["PATH"] ?? "").split(":").filter(isAbsolute);
-  return [...new Set([...bundled("bin"), ...fromPath, ...systemDirectories, ...bundled("fallback")])];
+export function hostDirectories(): string[] {
+  const isInRelease = (directory: string): boolean => {
+    const tree = /^(.*)\/(runtime\/\w+|containerd)$/.exec(directory)?.[1];
+    return tree !== undefined && existsSync(join(tree, "trivet"));
+  };
+  const fromPath = (process.env["PATH"] ?? "")
+    .split(":")
+    .filter((each) => isAbsolute(each) && !isInRelease(each));
+  return [...new Set([...fromPath, ...systemDirectories])];
+}
+
+/** The node's release symlink comes first, because shims keep their PATH and outlive the release that started them. */
+function ownTrees(): string[] {
+  return [process.env["TRIVET_RELEASE_LINK"] ?? "", process.env["TRIVET_ROOT"] ?? ""].filter(isAbsolute);
 }
 
 /** Returns the path of an executable, or undefined if it is not installed. */
 export function findExecutable(name: string): string | undefined {
-  return executableDirectories()
-    .map((directory) => resolve(directory, name))
-    .find(isExecutableFile);
+  return findExecutableIn(executableDirectories(), name);
+}
+
+export function findExecutableIn(directories: readonly string[], name: string): string | undefined {
+  return directories.map((directory) => resolve(directory, name)).find(isExecutableFile);
 }
 
 /** Ubuntu 22.04's package installs wireguard-go as `wireguard`. */
@@ -67,7 +92,7 @@ export function canonicalPath(path: string): string {
     : join(canonicalPath(dirname(absolute)), basename(absolute));
 }
 
-function bundled(subdirectory: "bin" | "fallback" | "cni"): string[] {
+function bundled(subdirectory: "fallback" | "cni"): string[] {
   const runtime = bundledRuntimeDir();
   return runtime === undefined ? [] : [join(runtime, subdirectory)];
 }

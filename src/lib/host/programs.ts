@@ -232,6 +232,14 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "shared volumes",
   },
   {
+    programs: ["gpgv"],
+    debian: ["gpgv"],
+    rpm: "gnupg2",
+    oldest: "2.2",
+    need: "fetched",
+    purpose: "verifying the signature of an upgrade",
+  },
+  {
     programs: ["rsync"],
     debian: ["rsync"],
     rpm: "rsync",
@@ -248,14 +256,14 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "running from a clone",
   },
   {
-    programs: ["apt-get"],
+    programs: ["apt-get", "apt-cache"],
     debian: ["apt"],
     oldest: "2.2",
     need: "optional",
-    purpose: "installing missing packages",
+    purpose: "installing missing packages, and finding updates",
   },
   {
-    programs: ["dpkg-deb", "dpkg-query"],
+    programs: ["dpkg-deb", "dpkg", "dpkg-query"],
     debian: ["dpkg"],
     oldest: "1.21",
     need: "optional",

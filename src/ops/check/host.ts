@@ -13,6 +13,7 @@ import { platformProblems } from "#ops/service/host-platform.ts";
 import { layoutProblems } from "#ops/service/layout-checks.ts";
 import { diskProblem, portProblem } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
+import { outdatedProgramProblems } from "#ops/service/unpacked-programs.ts";
 import { resultOf } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 
@@ -20,14 +21,18 @@ const flushSamples = 5;
 
 /** Checks what a node needs to run pods. */
 export async function checkPodRequirements(dataDir: string, cni: string | undefined): Promise<CheckResult[]> {
-  const [programs, platform] = await Promise.all([programProblems(), platformProblems(dataDir, { cni })]);
+  const [programs, outdated, platform] = await Promise.all([
+    programProblems(),
+    outdatedProgramProblems(dataDir),
+    platformProblems(dataDir, { cni }),
+  ]);
   const missing = missingPackages();
   const cgroups = missingControllers();
   if (cgroups) platform.unshift({ severity: "failure", title: "A cgroup controller is missing", ...cgroups });
   return [
     resultOf(
       "programs",
-      programs,
+      [...programs, ...outdated],
       programs.length === 0 && missing.length > 0 ? `"trivet up" installs ${missing.join(", ")}` : undefined,
     ),
     resultOf("platform", [...platform, ...(await layoutProblems(dataDir))]),

@@ -4,7 +4,7 @@ import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { findExecutable } from "#lib/host/paths.ts";
 import { packageOf } from "#lib/host/programs.ts";
-import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
+import { unpackPackages } from "#lib/host/unpacked-packages.ts";
 import { withFileLock } from "./file-lock.ts";
 
 /** The host's binary is preferred, because it receives security updates. */

@@ -2,11 +2,12 @@
 import { existsSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
 import { release } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { readIfExists } from "#lib/host/files.ts";
+import { findExecutable } from "#lib/host/paths.ts";
 import { execute, run } from "#lib/host/subprocess.ts";
-import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
+import { unpackPackages } from "#lib/host/unpacked-packages.ts";
 import { readDrbdStatus } from "./drbd-status.ts";
 import { foreignResources } from "./drbd.ts";
 import type { DrbdPrograms } from "./drbd.ts";
@@ -40,10 +41,11 @@ export async function unloadDrbdIfUnused(): Promise<void> {
     await execute("modprobe", ["--remove", "drbd"]);
 }
 
-/** Prefers the host's own installation of drbd-utils. */
+/** Prefers the host's own installation of drbd-utils, then the unpacked one, and then the archive's. */
 export function findDrbdPrograms(packageDir: string): DrbdPrograms | undefined {
   const roots = ["/", join(packageDir, "package")].flatMap((root) => [join(root, "usr"), root]);
-  const find = (path: string) => roots.map((root) => join(root, path)).find((each) => existsSync(each));
+  const find = (path: string) =>
+    roots.map((root) => join(root, path)).find((each) => existsSync(each)) ?? findExecutable(basename(path));
   const [drbdsetup, drbdmeta] = [find("lib/drbd/drbdsetup-84"), find("sbin/drbdmeta")];
   return drbdsetup === undefined || drbdmeta === undefined ? undefined : { drbdsetup, drbdmeta };
 }

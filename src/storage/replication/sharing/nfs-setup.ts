@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { installAdvice } from "#lib/host/install-advice.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { findExecutable } from "#lib/host/paths.ts";
-import { unpackPackages } from "#addons/manager/unpacked-packages.ts";
+import { unpackPackages } from "#lib/host/unpacked-packages.ts";
 
 export interface Nfsdcld {
   path: string;
