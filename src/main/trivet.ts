@@ -6,10 +6,10 @@ import type { CommandContext } from "#cli/shared/context.ts";
 import { Progress } from "#lib/async/progress.ts";
 import { addServeCommand } from "#cli/node/serve-command.ts";
 import { rootCommand, runProgram } from "#cli/run.ts";
-import { bundledRuntimeDir, executableDirectories } from "#lib/host/paths.ts";
+import { bundledContainerdDir, executableDirectories } from "#lib/host/paths.ts";
 import { version } from "#lib/base/version.ts";
 
-if (bundledRuntimeDir() !== undefined) process.env["PATH"] = executableDirectories().join(":");
+if (bundledContainerdDir() !== undefined) process.env["PATH"] = executableDirectories().join(":");
 
 const context: CommandContext = {
   launcher: process.env["TRIVET_COMMAND"] ?? join(import.meta.dirname, "../../trivet"),

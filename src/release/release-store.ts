@@ -81,13 +81,13 @@ export class ReleaseStore {
   }
 
   read(link: Link): string | undefined {
-    const path = this.#pathOf(link);
+    const path = this.pathOf(link);
     return existsSync(path) ? realpathSync(path) : undefined;
   }
 
   /** Sets or removes a link, atomically and durably. Removing a link works on a full disk. */
   async setLink(link: Link, tree: string | undefined): Promise<void> {
-    const path = this.#pathOf(link);
+    const path = this.pathOf(link);
     if (tree === undefined) {
       await rm(path, { force: true });
       if (existsSync(dirname(path))) await flushPath(dirname(path));
@@ -131,7 +131,7 @@ export class ReleaseStore {
     return existsSync(this.directory) ? readdirSync(this.directory) : [];
   }
 
-  #pathOf(link: Link): string {
+  pathOf(link: Link): string {
     if (link === "current") return join(this.directory, "../release");
     if (link !== "trial") return join(this.directory, link);
     const boot = readFileSync("/proc/sys/kernel/random/boot_id", "utf8").trim();

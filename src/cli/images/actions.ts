@@ -2,7 +2,7 @@
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { openArchive } from "#ops/images/archive-input.ts";
 import {
-  ctrEnvironment,
+  nodeCtr,
   exportArchive,
   importArchive,
   listImages,
@@ -81,5 +81,6 @@ export function imageCommands(context: CommandContext) {
 
 /** Sets the defaults through the environment, because ctr rejects `-n` after `--namespace`. */
 export async function runCtr(dataDir: string, args: string[]): Promise<void> {
-  process.exitCode = await runInForeground("ctr", args, { ...process.env, ...ctrEnvironment(dataDir) });
+  const { program, environment } = await nodeCtr(dataDir);
+  process.exitCode = await runInForeground(program, args, { ...process.env, ...environment });
 }

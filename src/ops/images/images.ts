@@ -7,6 +7,7 @@ import {
   removeImage,
   resolveNames,
 } from "#node/kubelet/images/images.ts";
+import { findCtr } from "#node/kubelet/containerd/choice.ts";
 import { snapshotterOf } from "#node/kubelet/containerd/snapshotter.ts";
 import { removeName } from "#node/kubelet/images/ctr.ts";
 import { fullImageName } from "#node/kubelet/plan/image-policy.ts";
@@ -95,11 +96,15 @@ export function requireContainerdSocket(dataDir: string): string {
   return socket;
 }
 
-/** Returns the variables that point ctr at the node's images. */
-export function ctrEnvironment(dataDir: string): Record<string, string> {
-  return {
+/** Returns the ctr for the node's containerd, and the variables that point it at the node's images. */
+export async function nodeCtr(
+  dataDir: string,
+): Promise<{ program: string; environment: Record<string, string> }> {
+  const dir = nodePaths(dataDir).containerd;
+  const environment = {
     CONTAINERD_ADDRESS: requireContainerdSocket(dataDir),
     CONTAINERD_NAMESPACE: "k8s.io",
-    CONTAINERD_SNAPSHOTTER: snapshotterOf(nodePaths(dataDir).containerd),
+    CONTAINERD_SNAPSHOTTER: snapshotterOf(dir),
   };
+  return { program: await findCtr(dir), environment };
 }

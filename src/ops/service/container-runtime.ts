@@ -12,6 +12,7 @@ import { qualifyShortNames } from "#node/kubelet/images/short-names.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { readHostLayout } from "#cluster/state/host-layout.ts";
+import { ReleaseStore } from "#release/release-store.ts";
 import { StandardContainerdPaths } from "./containerd-paths.ts";
 import { addCrictlConfig, removeCrictlConfig } from "./crictl-config.ts";
 import { inContainerdScope } from "./systemd-units.ts";
@@ -42,6 +43,7 @@ export async function startContainerRuntime(paths: NodePaths, logger: Logger): P
       : { cniConfDir: paths.cniConf }),
     runtimes: readNodeSettings(paths.dataDir).runtimes,
     environmentFile,
+    rollbackTree: new ReleaseStore(paths.dataDir).pathOf("previous"),
     ...(readHostLayout(paths.dataDir) === "standard" && {
       dropInDir: "/etc/containerd/conf.d",
       sandboxStateDir: new StandardContainerdPaths(paths).sandboxStateDir,

@@ -9,6 +9,8 @@ import {
   cniPlugins,
   findCniPlugins,
   findExecutable,
+  findExecutableIn,
+  hostDirectories,
   systemDirectories,
 } from "#lib/host/paths.ts";
 import { hostPackages } from "#lib/host/programs.ts";
@@ -35,9 +37,8 @@ export function missingPackages(find: Find = findProgram): string[] {
 
 /** Returns a PATH with the host binaries that this command found. The node takes bundled binaries from its own release. */
 export function nodeSearchPath(): string {
-  const found = required.flatMap(({ programs }) => findExecutable(programs[0]) ?? []).map(dirname);
-  const hostDirectories = found.filter((directory) => dirname(directory) !== bundledRuntimeDir());
-  return [...new Set([...systemDirectories, ...hostDirectories])].join(":");
+  const found = required.flatMap(({ programs }) => findExecutableIn(hostDirectories(), programs[0]) ?? []);
+  return [...new Set([...systemDirectories, ...found.map(dirname)])].join(":");
 }
 
 function packagesToInstall(find: Find): HostPackage[] {

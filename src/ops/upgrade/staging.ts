@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { rm, symlink } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { Readable } from "node:stream";
 import { sha256OfFile } from "#release/download.ts";
 import { installPackage } from "#release/install.ts";
@@ -16,6 +16,10 @@ import { copyTree, ensureNodeBinary, readPackageJson, versionOfTree } from "#rel
 import { unpackPackage, unpackTar } from "#release/unpack.ts";
 import { compareVersions } from "#release/versions.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
+import { errorMessage } from "#lib/base/errors.ts";
+import { bundledContainerdDir, containerdDirectories } from "#lib/host/paths.ts";
+import { nodePaths } from "#cluster/state/paths.ts";
+import { chooseContainerd } from "#node/kubelet/containerd/choice.ts";
 import { executeSync } from "#lib/host/subprocess.ts";
 import type { PackageContent, ReleaseName } from "./steps.ts";
 
@@ -45,6 +49,7 @@ export async function stageRelease(
     });
   if (!(await isExecutable(tree)))
     throw new Error(`${tree}/trivet cannot be executed: its file system must not be mounted with noexec`);
+  await requireUsableContainerd(local, tree, release.version);
   const launcher = join(tree, "trivet");
   const run = (arg: string) =>
     runDetached([launcher, arg], releases.preparePath("log"), { TRIVET_FOLLOWED: launcher });
@@ -115,9 +120,22 @@ export async function finalizeRelease({
   await releases.prune(tree);
 }
 
+/** The trial cannot reveal that an older release's containerd is too old, because the running one is left alone. */
+async function requireUsableContainerd(
+  { releases, running }: LocalReleases,
+  tree: string,
+  version: string,
+): Promise<void> {
+  const dir = nodePaths(dirname(releases.directory)).containerd;
+  if (!existsSync(dir) || bundledContainerdDir([running.tree]) === undefined) return;
+  await chooseContainerd(dir, false, [tree]).catch((cause: unknown) => {
+    throw new Error(`${version} cannot run this node's containers: ${errorMessage(cause)}`, { cause });
+  });
+}
+
 /**
  * Copies the bundled binaries that the new tree is missing from the running one. The new tree always gets Node.js. It
- * keeps a bundled containerd (`runtime`) only if the node was installed from the release archive.
+ * keeps the archive's host tools (`runtime`) only if the node was installed from an archive.
  */
 async function inheritBinaries(
   { installed, running: { tree: old } }: LocalReleases,
@@ -125,7 +143,9 @@ async function inheritBinaries(
 ): Promise<void> {
   if (![old, installed].some((each) => existsSync(join(each, "runtime"))))
     await rm(join(tree, "runtime"), { recursive: true, force: true });
-  for (const name of ["bin", "runtime"])
+  // Earlier releases do not look for the .deb's containerd.
+  const findsContainerd = compareVersions(versionOfTree(tree) ?? "0", "0.4.0-0") >= 0;
+  for (const name of ["bin", "runtime", ...(findsContainerd ? [containerdDirectories.deb] : [])])
     if (existsSync(join(old, name)) && !existsSync(join(tree, name)))
       await copyTree(join(old, name), join(tree, name));
   await ensureNodeBinary(tree);

@@ -17,7 +17,7 @@ afterEach(() => rmSync(dir, { recursive: true }));
 function install(subdirectory: string, version: string, exitCode = 0): void {
   mkdirSync(join(dir, subdirectory), { recursive: true });
   const script = `#!/bin/sh\necho containerd github.com/containerd/containerd/v2 ${version} abc\nexit ${exitCode}\n`;
-  for (const name of ["containerd", "containerd-shim-runc-v2"])
+  for (const name of ["containerd", "containerd-shim-runc-v2", "runc"])
     writeFileSync(join(dir, subdirectory, name), script, { mode: 0o755 });
 }
 
@@ -38,6 +38,29 @@ for (const [version, source] of Object.entries({ "v2.1.4": "host", "1.6.20": "ho
   test(`a new node on a host with containerd ${version} uses the binary from the ${source}`, async () => {
     assert.equal(await startWithHost(version), source);
   });
+
+test("a new node avoids the host's containerd if its runc is older", async () => {
+  install("host", "2.1.4");
+  writeFileSync(join(dir, "host/runc"), "#!/bin/sh\necho runc version 1.1.5");
+  assert.equal((await chooseContainerd(dir, false)).source, "archive");
+});
+
+test("the .deb's containerd is only for new nodes", async () => {
+  rmSync(join(dir, "runtime"), { recursive: true });
+  install("containerd", "2.1.9");
+  install("host", "1.6.20");
+  assert.equal((await chooseContainerd(dir, false)).version, "2.1.9");
+  mkdirSync(join(dir, "root"));
+  assert.equal(await startWithHost("1.6.20"), "host", "without a record");
+  assert.equal(await startWithHost("1.6.20"), "host", "with a record");
+});
+
+test("another release's containerd on PATH is not the host's", async () => {
+  install("other/runtime/bin", "99.0.0");
+  writeFileSync(join(dir, "other/trivet"), "");
+  process.env["PATH"] = `${dir}/other/runtime/bin:${process.env["PATH"]}`;
+  assert.equal(await startWithHost("1.6.9"), "archive");
+});
 
 test("a broken containerd on the host is ignored", async () => {
   install("host", "2.1.4", 1);

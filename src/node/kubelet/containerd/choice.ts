@@ -1,18 +1,25 @@
 /**
- * Chooses between the containerd installed on the host and the one bundled in the release archive. A new node uses the
- * host's unless it is older. The node then keeps its choice: containerd migrates its database forward only, and Trivet
- * 0.2.0 would start the bundled binary after a rollback.
+ * Chooses between the containerd installed on the host and the one that the .deb and the archive bundle. A new node uses
+ * the host's unless it or its runc is older. The node then keeps its choice: containerd migrates its database forward
+ * only, and Trivet 0.2.0 would start the archive's binary after a rollback.
  */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { FatalError } from "#lib/base/errors.ts";
-import { bundledRuntimeDir, isExecutableFile, executableDirectories } from "#lib/host/paths.ts";
+import {
+  bundledContainerdDir,
+  bundledRuntimeDir,
+  executableDirectories,
+  findExecutableIn,
+  hostDirectories,
+} from "#lib/host/paths.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
 import { run } from "#lib/host/subprocess.ts";
 
 export interface Installation {
+  /** Earlier releases read the record, so "archive" also stands for the .deb's containerd. */
   source: "host" | "archive";
   program: string;
   /** MAJOR.MINOR.PATCH */
@@ -31,9 +38,19 @@ type LastUse = Pick<Installation, "source" | "version">;
 const recordName = "last-version";
 const unknownVersion = "0.0.0";
 
-/** Rejects if every installed containerd is of an older minor release than the one that last opened the state in `dir`. */
-export async function chooseContainerd(dir: string, prefersHost: boolean): Promise<ContainerdChoice> {
-  const [installed, last] = await Promise.all([findInstallations(), readLastUse(dir)]);
+/**
+ * Rejects if every installed containerd is of an older minor release than the one that last opened the state in `dir`.
+ * `trees` are the releases in which to look, by default this one.
+ */
+export async function chooseContainerd(
+  dir: string,
+  prefersHost: boolean,
+  trees?: readonly string[],
+): Promise<ContainerdChoice> {
+  const [installed, last] = await Promise.all([
+    findInstallations(bundledContainerdDir(trees)),
+    readLastUse(dir),
+  ]);
   if (installed.length === 0)
     throw new FatalError("unsupported", 'containerd is not installed: run "trivet up" to install it');
   const minimum = last?.version.replace(/\.\d+$/, "") ?? "0";
@@ -47,7 +64,8 @@ export async function chooseContainerd(dir: string, prefersHost: boolean): Promi
       `failed to start containerd: version ${last?.version} wrote ${dir}, and ${installed[0]!.program} ` +
         `is the older ${installed[0]!.version}. Install containerd ${minimum} or later`,
     );
-  const chosen = usable.find(({ source }) => source === (prefersHost ? "host" : last?.source)) ?? newest;
+  const preferred = prefersHost ? "host" : (last ?? (await withNewerRunc(installed)))?.source;
+  const chosen = usable.find(({ source }) => source === preferred) ?? newest;
   const isBehind = newest.source === "host" && compare(newest.version, chosen.version) > 0;
   return isBehind ? { ...chosen, newerOnHost: newest.version } : chosen;
 }
@@ -59,26 +77,43 @@ export async function recordChoice(dir: string, { source, version }: Installatio
   await writeFileAtomic(join(dir, recordName), text);
 }
 
+/** Returns the `ctr` that belongs to the node's containerd. Version 2 uses services that 1.6 lacks. */
+export async function findCtr(dir: string): Promise<string> {
+  const usesHost = (await readRecord(dir))?.startsWith("host");
+  return (usesHost && findExecutableIn(hostDirectories(), "ctr")) || "ctr";
+}
+
 /** Returns the host's installation first. */
-async function findInstallations(): Promise<Installation[]> {
-  const all = executableDirectories();
-  const archiveDirs = all.filter((each) => dirname(each) === bundledRuntimeDir());
-  const hostDirs = all.filter((each) => !archiveDirs.includes(each));
-  const find = (directories: string[], name: string) =>
-    directories.map((each) => join(each, name)).find(isExecutableFile);
-  const [host, archive] = [find(hostDirs, "containerd"), find(archiveDirs, "containerd")];
+async function findInstallations(bundledDir: string | undefined): Promise<Installation[]> {
+  const hostDirs = hostDirectories();
+  const ownDirs = executableDirectories().filter((each) => !hostDirs.includes(each));
+  const host = findExecutableIn(hostDirs, "containerd");
+  const bundled = bundledDir && findExecutableIn([bundledDir], "containerd");
   const found: Installation[] = [];
   // A broken or partial installation on the host must not stop a node that has the bundled containerd.
-  if (host && (!archive || find(hostDirs, "containerd-shim-runc-v2"))) {
+  if (host && (!bundled || findExecutableIn(hostDirs, "containerd-shim-runc-v2"))) {
     const version = await versionOf(host).catch((error: unknown) =>
-      archive ? undefined : Promise.reject(error),
+      bundled ? undefined : Promise.reject(error),
     );
     if (version)
-      found.push({ source: "host", program: host, version, searchPath: [...hostDirs, ...archiveDirs] });
+      found.push({ source: "host", program: host, version, searchPath: [...hostDirs, ...ownDirs] });
   }
-  if (archive)
-    found.push({ source: "archive", program: archive, version: await versionOf(archive), searchPath: all });
+  if (bundled) {
+    const searchPath = [...new Set([bundledDir, ...executableDirectories()])];
+    found.push({ source: "archive", program: bundled, version: await versionOf(bundled), searchPath });
+  }
   return found;
+}
+
+/** Returns the bundled installation if it has a newer runc than the host's. */
+async function withNewerRunc(installed: readonly Installation[]): Promise<Installation | undefined> {
+  if (installed.length < 2) return undefined;
+  const [host = "", bundled = ""] = await Promise.all(
+    installed.map(({ searchPath }) =>
+      versionOf(findExecutableIn(searchPath, "runc") ?? "runc").catch(() => unknownVersion),
+    ),
+  );
+  return compare(bundled, host) > 0 ? installed[1] : undefined;
 }
 
 async function versionOf(program: string): Promise<string> {
@@ -89,8 +124,11 @@ async function readLastUse(dir: string): Promise<LastUse | undefined> {
   if (!existsSync(join(dir, "root"))) return undefined;
   const record = await readRecord(dir);
   // Releases up to 0.2.0 kept no record, and always preferred the archive's containerd.
-  const source = record?.startsWith("host") ? "host" : "archive";
-  return { source, version: versionIn(record ?? (await lastLoggedStart(join(dir, "containerd.log")))) };
+  const isBundled = record === undefined ? bundledRuntimeDir() !== undefined : !record.startsWith("host");
+  return {
+    source: isBundled ? "archive" : "host",
+    version: versionIn(record ?? (await lastLoggedStart(join(dir, "containerd.log")))),
+  };
 }
 
 function readRecord(dir: string): Promise<string | undefined> {

@@ -7,7 +7,12 @@ import { stat } from "node:fs/promises";
 import { join } from "node:path";
 import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { readConfinement } from "#lib/host/confinement.ts";
-import { findCniPlugins, findExecutable, executableDirectories } from "#lib/host/paths.ts";
+import {
+  bundledContainerdDir,
+  findCniPlugins,
+  findExecutable,
+  executableDirectories,
+} from "#lib/host/paths.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import { parserWrapper } from "./apparmor.ts";
 import { chooseContainerd } from "./choice.ts";
@@ -35,6 +40,8 @@ export interface ContainerdSettings {
   /** A directory of *.toml files to merge into the configuration. It need not exist. */
   dropInDir?: string;
   containerdPath?: string;
+  /** The release tree that an unfinished upgrade can return to. It must still be able to open containerd's state. */
+  rollbackTree?: string;
   /** Runtimes configured by the administrator, by handler name. */
   runtimes?: Readonly<Record<string, RuntimeSettings>> | undefined;
   /** A file of NAME=VALUE lines for containerd's environment, such as proxy settings. The file need not exist. */
@@ -64,9 +71,11 @@ export async function containerdSetup(
 ): Promise<ContainerdSetup> {
   const file = settings.environmentFile;
   const variables = file === undefined ? {} : readEnvironmentFile(file).variables;
+  const { rollbackTree } = settings;
+  const trees = rollbackTree && bundledContainerdDir([rollbackTree]) ? [rollbackTree] : undefined;
   const choice =
     settings.containerdPath === undefined
-      ? await chooseContainerd(settings.dir, variables["TRIVET_CONTAINERD"] === "host")
+      ? await chooseContainerd(settings.dir, variables["TRIVET_CONTAINERD"] === "host", trees)
       : undefined;
   const program = settings.containerdPath ?? choice!.program;
   const parser = findExecutable("apparmor_parser");

@@ -1,6 +1,6 @@
 /** Runs `ctr` for operations that CRI does not offer, such as importing archives and resolving names to digests. */
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
-import { ProcessError, execute } from "#lib/host/subprocess.ts";
+import { ProcessError, execute, run } from "#lib/host/subprocess.ts";
 import type { RunOptions } from "#lib/host/subprocess.ts";
 import type { Snapshotter } from "../containerd/snapshotter.ts";
 
@@ -16,6 +16,15 @@ export async function ctr(socket: string, args: readonly string[], options?: Run
   throw lastLine && !result.failure ? new Error(lastLine.replace(/^ctr: /, ""), { cause }) : cause;
 }
 
+/**
+ * From 2.0 on, these commands otherwise use the transfer service. containerd 1.6 lacks it, and it has other rules for
+ * names and platforms.
+ */
+export async function imagesCommand(name: "import" | "export" | "tag"): Promise<string[]> {
+  const help = await run("ctr", ["images", name, "--help"], { timeoutMs: 60_000 });
+  return ["images", name, ...(help.includes("--local") ? ["--local"] : [])];
+}
+
 /** Imports and unpacks an uncompressed archive. Nothing is flushed or verified: see `importTar`. */
 export async function unpackTar(
   socket: string,
@@ -23,10 +32,7 @@ export async function unpackTar(
   snapshotter: Snapshotter = "overlayfs",
   signal?: AbortSignal,
 ): Promise<void> {
-  // From 2.0 on, imports otherwise go through the transfer service, which has other rules for names and platforms.
-  const help = await ctr(socket, ["images", "import", "--help"], { signal });
-  const args = ["images", "import", ...(help.includes("--local") ? ["--local"] : []), "--all-platforms", "-"];
-  await ctr(socket, args, {
+  await ctr(socket, [...(await imagesCommand("import")), "--all-platforms", "-"], {
     input: tar,
     env: { CONTAINERD_SNAPSHOTTER: snapshotter },
     signal,
@@ -81,7 +87,7 @@ export async function removeName(socket: string, name: string): Promise<void> {
 }
 
 export async function copyName(socket: string, from: string, to: string): Promise<void> {
-  await ctr(socket, ["images", "tag", "--force", from, to]);
+  await ctr(socket, [...(await imagesCommand("tag")), "--force", from, to]);
 }
 
 export async function removeBlob(socket: string, digest: string): Promise<void> {

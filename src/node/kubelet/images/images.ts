@@ -12,7 +12,7 @@ import { namesOf } from "../plan/image-gc.ts";
 import { fullImageName, repositoryOf } from "../plan/image-policy.ts";
 import { appendToArchive, scanArchive } from "./archive-file.ts";
 import type { Archive } from "./archive-file.ts";
-import { ctr, removeName } from "./ctr.ts";
+import { ctr, imagesCommand, removeName } from "./ctr.ts";
 import { demoEntries } from "./demo.ts";
 import { dockerArchive } from "./docker-archive.ts";
 import type { LayerEntry } from "./docker-archive.ts";
@@ -91,7 +91,7 @@ export async function importArchive(
 
 /** Writes the images into an archive (OCI layout with docker's manifest) at the path. */
 export async function exportImages(socket: string, path: string, names: readonly string[]): Promise<void> {
-  await ctr(socket, ["images", "export", path, ...names], { timeoutMs: Infinity });
+  await ctr(socket, [...(await imagesCommand("export")), path, ...names], { timeoutMs: Infinity });
 }
 
 export interface ListedImage {
