@@ -37,6 +37,9 @@ const basicPackages = {
   kubectl: "kubernetes-client",
   etcd: "etcd-server",
   etcdctl: "etcd-client",
+  gpg: "gpg",
+  "gpg-agent": "gpg-agent",
+  gpgv: "gpgv",
   openssl: "openssl",
   rsync: "rsync",
 };

@@ -7,7 +7,7 @@ import * as v from "valibot";
 import { readIfExists } from "#lib/host/files.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 
-export const packageKinds = ["npm", "deb", "archive"] as const;
+export const packageKinds = ["npm", "deb", "archive", "image"] as const;
 export type PackageKind = (typeof packageKinds)[number];
 
 /** The architecture names of Debian and Kubernetes. */
@@ -39,6 +39,8 @@ const manifestSchema = v.object({
    * The built-in resources that are served, such as "v1/pods" and "apps/v1/deployments". Any other counts as removed.
    */
   apis: v.array(v.string()),
+  /** The default of `release-source`. A local build has none. */
+  source: v.exactOptional(v.string()),
 });
 export type ReleaseManifest = v.InferOutput<typeof manifestSchema>;
 
@@ -59,6 +61,7 @@ export function packageFileName(release: Pick<ReleaseManifest, "kind" | "version
     npm: `trivet-${version}.tgz`,
     deb: `trivet_${version}_${architecture}.deb`,
     archive: `trivet-${version}-linux-${architecture}.tar.gz`,
+    image: `trivet-${version}-image.tar`,
   }[kind];
 }
 

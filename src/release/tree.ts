@@ -41,10 +41,11 @@ export function readPackageJson(tree: string): v.InferOutput<typeof packageJsonS
 
 /**
  * Returns whether the tree is a self-contained package. A package manager may replace it at any time, and a copy of it
- * can run.
+ * can run. A container image is replaced only together with the node's processes.
  */
 export function isPackaged(tree: string): boolean {
-  if (readManifest(tree) !== undefined) return true;
+  const manifest = readManifest(tree);
+  if (manifest !== undefined) return manifest.kind !== "image";
   return basename(dirname(tree)) === "node_modules" && existsSync(join(tree, "node_modules/commander"));
 }
 

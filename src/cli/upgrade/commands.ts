@@ -9,7 +9,7 @@ import { dataDir, timeout } from "../shared/flags.ts";
 
 export function addUpgradeCommands(program: Command, context: CommandContext): void {
   dataDir(program.command("upgrade").description("upgrade this node or the whole cluster; pods keep running"))
-    .argument("[file|version]", "a package file or a version (default: the version of this CLI)")
+    .argument("[file|version]", 'a package file, a version or "latest" (default: the version of this CLI)')
     .option("--cluster", "upgrade all nodes, one at a time")
     .option("--dry-run", "run the checks and show the plan without upgrading")
     .option(
@@ -21,6 +21,7 @@ export function addUpgradeCommands(program: Command, context: CommandContext): v
         "TRIVET_RELEASE_SOURCE",
       ),
     )
+    .option("--allow-unsigned", "accept a download that has no signature")
     .addOption(timeout("how long a node may take to become Ready before it is rolled back"))
     .action(async (target, flags) =>
       (await import("./upgrade-command.ts")).upgradeCommand(context, target, flags),

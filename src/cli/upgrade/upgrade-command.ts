@@ -13,6 +13,7 @@ interface UpgradeFlags {
   cluster?: boolean;
   dryRun?: boolean;
   force?: boolean;
+  allowUnsigned?: boolean;
   releaseSource?: string;
   timeout: number;
 }
@@ -34,6 +35,7 @@ export async function upgradeCommand(
     isCluster: flags.cluster === true,
     isDryRun: flags.dryRun === true,
     isForced: flags.force === true,
+    allowsUnsigned: flags.allowUnsigned === true,
     step: (title, work) => progress.step(title, work),
     findClosedRoutes: async (client) =>
       (await import("#ingress/control/closed-routes.ts")).findClosedRoutes(client),
@@ -64,7 +66,7 @@ export async function upgradeCommand(
 
 /** Reads config.yaml only for a version, so that an error in it does not prevent an upgrade from a file. */
 function sourceOf(target: string, { releaseSource, dataDir }: UpgradeFlags): string | undefined {
-  return releaseSource || (/^v?\d/.test(target) ? declaredReleaseSource(dataDir) : undefined);
+  return releaseSource || (/^(v?\d|latest$)/.test(target) ? declaredReleaseSource(dataDir) : undefined);
 }
 
 function describePlan(plan: CheckedPlan): string {

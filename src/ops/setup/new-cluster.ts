@@ -13,6 +13,7 @@ export function newClusterSettings(values: Settings, address: string): ClusterSe
     ...chooseRanges(values, address),
     voters: values.voters ?? settings.voters.default,
     hostLayout: values["host-layout"] ?? "standard",
+    signedReleases: true,
     ...(values.cni === "none" && { cni: "none" }),
     ...(values["service-proxy"] === "none" && { serviceProxy: "none" }),
     ...(values.wireguard === true && { wireguard: true }),

@@ -100,6 +100,8 @@ function checkCompatibility(node: NodeFacts, { manifest, package: file }: Target
     return `${version} reads the datastore up to format ${formats.max}, and ${name} has stored format ${storedFormat}: to return to ${version}, restore a backup that was taken with that version`;
   if (storedFormat !== undefined && storedFormat < formats.min)
     return `${version} reads the datastore from format ${formats.min} on, and ${name} has stored format ${storedFormat}: upgrade to an intermediate release first`;
+  if (node.installed.kind === "image" && node.installed.version !== version)
+    return `${name} runs from a container image: recreate its container from the image of ${version}, with the same volume`;
   if (file === undefined) {
     if (node.installed.version !== version)
       return `${name} has ${node.installed.version} installed: install ${version} there too, or specify its package ("trivet upgrade FILE --cluster")`;

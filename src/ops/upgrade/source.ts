@@ -1,43 +1,48 @@
-/** Resolves the argument of `trivet upgrade`, a file or a version, to a verified package for each node. */
-import { statSync } from "node:fs";
+/** Resolves the argument of `trivet upgrade`, a file, a version or "latest", to a verified package for each node. */
+import { existsSync, statSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { readIfExists } from "#lib/host/files.ts";
-import { download, downloadText } from "#release/download.ts";
+import { download } from "#release/download.ts";
 import { withoutCredentials } from "#release/http-get.ts";
 import { isVersion, packageFileName } from "#release/manifest.ts";
 import type { Architecture } from "#release/manifest.ts";
 import { corruptPackageError, readPackage } from "#release/unpack.ts";
+import { compareVersions } from "#release/versions.ts";
+import { isUrl, readChecksums, sumsName } from "./checksums.ts";
+import type { Checksums, Trust } from "./checksums.ts";
 import type { NodeFacts, Target } from "./steps.ts";
 
 export interface ResolvedRelease {
   version: string;
   /** Set if the package could not be verified. */
-  warning?: string;
+  warning?: string | undefined;
   targetFor(node: Pick<NodeFacts, "name" | "architecture" | "installed">): Promise<Target>;
 }
 
-const sumsName = "SHA256SUMS";
+export interface ReleaseLookup extends Trust {
+  /** A directory or an https URL that has the packages and SHA256SUMS. "{version}" in it is substituted. */
+  source: string | undefined;
+  /** The directory for downloaded packages. */
+  downloads: string;
+  /** "latest" never selects an older version than this one. */
+  currentVersion: string;
+}
 
-/** `source` is a directory or an https URL that has the packages and SHA256SUMS. "{version}" in it is substituted. */
-export async function resolveRelease(
-  requested: string,
-  source: string | undefined,
-  downloads: string,
-): Promise<ResolvedRelease> {
+export async function resolveRelease(requested: string, lookup: ReleaseLookup): Promise<ResolvedRelease> {
   const found = statSync(requested, { throwIfNoEntry: false });
-  if (found?.isFile()) return resolveFile(resolve(requested));
-  const version = requested.replace(/^v/, "");
-  if (!isVersion(version))
-    throw new Error(`"${requested}" is neither a package file nor a version such as 1.2.3`);
-  if (!source)
+  if (found?.isFile()) return resolveFile(resolve(requested), lookup);
+  if (requested !== "latest" && !isVersion(requested.replace(/^v/, "")))
+    throw new Error(`"${requested}" is neither a package file nor a version such as 1.2.3 or "latest"`);
+  const template = lookup.source?.replace(/(?<=.)\/+$/, "");
+  if (!template)
     throw new Error(
-      `no source for ${version} is configured: set --release-source to a directory or an https URL with its packages and ${sumsName}`,
+      `no source for ${requested} is configured: set --release-source to a directory or an https URL with its packages and ${sumsName}`,
     );
-  return resolveFromSource(
-    source.replaceAll("{version}", version).replace(/(?<=.)\/+$/, ""),
-    version,
-    downloads,
-  );
+  if (isUrl(template) && !template.startsWith("https://"))
+    throw new Error(
+      `${withoutCredentials(template)} is neither a directory nor an https URL: packages run as root, so they require a secure transport`,
+    );
+  const version = requested === "latest" ? await findLatest(template, lookup) : requested.replace(/^v/, "");
+  return resolveFromSource(template.replaceAll("{version}", version), version, lookup);
 }
 
 /** Returns a release that has the same target for all nodes. */
@@ -46,12 +51,11 @@ export function releaseFromTarget(target: Target): ResolvedRelease {
 }
 
 /** A renamed file is recognised by its checksum. */
-async function resolveFile(file: string): Promise<ResolvedRelease> {
+async function resolveFile(file: string, trust: Trust): Promise<ResolvedRelease> {
   const sumsPath = join(dirname(file), sumsName);
-  const text = readIfExists(sumsPath);
-  const sums = parseSums(text ?? "");
-  const target = await readTarget(file, sums.get(basename(file)));
-  if (text === undefined)
+  const { sums } = (await readChecksums(dirname(file), trust)) ?? {};
+  const target = await readTarget(file, sums?.get(basename(file)));
+  if (sums === undefined)
     return {
       ...releaseFromTarget(target),
       warning: `the package's checksum is not verified: there is no ${sumsPath}`,
@@ -63,26 +67,38 @@ async function resolveFile(file: string): Promise<ResolvedRelease> {
   return releaseFromTarget(target);
 }
 
+/** A server can present any signed release as the latest, so an older one is refused. */
+async function findLatest(template: string, lookup: ReleaseLookup): Promise<string> {
+  const source = template
+    .replace(/\/releases\/download\/v\{version\}$/, "/releases/latest/download")
+    .replaceAll(/v?\{version\}/g, "latest");
+  const { sums } = await requireChecksums(source, lookup);
+  const versions = sums
+    .keys()
+    .flatMap((name) => /^trivet[-_](\d+\.\d+\.\d+)(?:_|\.tgz|-linux-)/.exec(name)?.slice(1) ?? []);
+  const latest = [...versions].toSorted(compareVersions).at(-1);
+  if (latest === undefined)
+    throw new Error(`${withoutCredentials(source)} has no release that is not a pre-release`);
+  if (compareVersions(latest, lookup.currentVersion) < 0)
+    throw new Error(
+      `the latest release in ${withoutCredentials(source)} is ${latest}, which is older than ${lookup.currentVersion}: to downgrade, specify the version`,
+    );
+  return latest;
+}
+
 async function resolveFromSource(
   source: string,
   version: string,
-  downloads: string,
+  lookup: ReleaseLookup,
 ): Promise<ResolvedRelease> {
   const displaySource = withoutCredentials(source);
-  const isUrl = source.includes("://");
-  if (isUrl && !source.startsWith("https://"))
-    throw new Error(
-      `${displaySource} is neither a directory nor an https URL: packages run as root, so they require a secure transport`,
-    );
-  const text = isUrl ? await downloadText(`${source}/${sumsName}`) : readIfExists(join(source, sumsName));
-  if (text === undefined) throw new Error(`there is no ${sumsName} in ${displaySource}`);
-  const sums = parseSums(text);
+  const { sums, warning } = await requireChecksums(source, lookup);
   const targets = new Map<string, Promise<Target>>();
 
   async function fetchTarget(name: string): Promise<Target> {
     const sha256 = sums.get(name)!;
-    const file = isUrl ? join(downloads, `${version}_${name}`) : resolve(source, name);
-    if (isUrl) await download({ url: `${source}/${name}`, file, sha256 });
+    const file = isUrl(source) ? join(lookup.downloads, `${version}_${name}`) : resolve(source, name);
+    if (isUrl(source)) await download({ url: `${source}/${name}`, file, sha256 });
     const target = await readTarget(file, sha256);
     if (target.manifest.version !== version)
       throw new Error(`${name} in ${displaySource} contains version ${target.manifest.version}`);
@@ -91,11 +107,13 @@ async function resolveFromSource(
 
   return {
     version,
+    warning,
     async targetFor(node) {
       const architecture = node.architecture as Architecture;
-      const name = ([node.installed.kind ?? "archive", "archive", "deb", "npm"] as const)
-        .map((kind) => packageFileName({ kind, version, architecture }))
-        .find((each) => sums.has(each) && (isUrl || statSync(join(source, each), { throwIfNoEntry: false })));
+      const { kind = "archive" } = node.installed;
+      const name = ([kind === "image" ? "archive" : kind, "archive", "deb", "npm"] as const)
+        .map((each) => packageFileName({ kind: each, version, architecture }))
+        .find((each) => sums.has(each) && (isUrl(source) || existsSync(join(source, each))));
       if (name === undefined)
         throw new Error(`${displaySource} has no package of ${version} for ${node.name} (${architecture})`);
       return targets.getOrInsertComputed(name, fetchTarget);
@@ -103,17 +121,15 @@ async function resolveFromSource(
   };
 }
 
+async function requireChecksums(source: string, trust: Trust): Promise<Checksums> {
+  const checksums = await readChecksums(source, trust);
+  if (checksums === undefined) throw new Error(`there is no ${sumsName} in ${withoutCredentials(source)}`);
+  return checksums;
+}
+
 async function readTarget(file: string, sha256: string | undefined): Promise<Target> {
   const { manifest, ...found } = await readPackage(file);
   if (sha256 !== undefined && sha256 !== found.sha256)
     throw corruptPackageError(file, `it does not match ${sumsName}`);
   return { manifest, package: found };
-}
-
-/** Reads the output of `sha256sum`, with or without `--tag`. */
-function parseSums(text: string): Map<string, string> {
-  const lines = text
-    .replaceAll(/^SHA256 ?\((.+)\) ?= (\w+)$/gm, "$2  $1")
-    .matchAll(/^\uFEFF?([\da-f]{64}) [ *](?:\.\/)?(.+)$/gim);
-  return new Map(lines.map(([, sum = "", name = ""]) => [name, sum.toLowerCase()]));
 }

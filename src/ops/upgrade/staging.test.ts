@@ -25,6 +25,7 @@ import { ownTree, versionOfTree } from "#release/tree.ts";
 import { readPackage } from "#release/unpack.ts";
 import { factsOf } from "./cluster.test-support.ts";
 import { resolveRelease } from "./source.ts";
+import type { ReleaseLookup } from "./source.ts";
 import { canRollBack, prepareRollbackTree, finalizeRelease, stageRelease, treeFor } from "./staging.ts";
 import type { LocalReleases } from "./staging.ts";
 
@@ -163,7 +164,7 @@ for (const [location, kind, installed] of [
     );
   });
 
-test("a package's containerd is used only on an archive installation", async (t) => {
+test("a package's host tools are used only on an archive installation", async (t) => {
   for (const isArchive of [false, true]) {
     const directory = scratch(t);
     const local = await startedNode(directory, "usr", "deb");
@@ -221,11 +222,52 @@ test("rejects a package that is truncated, is not a Trivet package, or has paths
   );
 });
 
+function lookupIn(downloads: string, source?: string): ReleaseLookup {
+  return { source, downloads, currentVersion: "1.0.0", keys: undefined, requiresSignature: true };
+}
+
+test('"latest" is the highest version that is not a pre-release, and never a downgrade', async (t) => {
+  const directory = scratch(t);
+  const latestOf = async (...names: string[]) => {
+    for (const each of ["latest", "v1.10.0"]) {
+      mkdirSync(join(directory, each), { recursive: true });
+      writeFileSync(
+        join(directory, each, "SHA256SUMS"),
+        names.map((name) => `${"0".repeat(64)}  ${name}\n`).join(""),
+      );
+    }
+    return (await resolveRelease("latest", lookupIn(directory, `${directory}/v{version}`))).version;
+  };
+  assert.equal(
+    await latestOf("trivet-1.9.0.tgz", "trivet_1.10.0_arm64.deb", "trivet-2.0.0-rc.1.tgz"),
+    "1.10.0",
+  );
+  await assert.rejects(latestOf("trivet-0.9.0-linux-amd64.tar.gz"), /is 0.9.0, which is older than 1.0.0/);
+  await assert.rejects(latestOf("trivet-2.0.0-rc.1.tgz"), /has no release that is not a pre-release/);
+});
+
+test("a downgrade to a containerd that cannot open the node's state is refused", async (t) => {
+  const directory = scratch(t);
+  const bundle = (tree: string, version: string) => {
+    mkdirSync(join(tree, "runtime/bin"), { recursive: true });
+    writeFileSync(join(tree, "runtime/bin/containerd"), `#!/bin/sh\necho ${version}`, { mode: 0o755 });
+  };
+  const local = await startedNode(directory, "opt", "archive");
+  bundle(local.running.tree, "99.1.0");
+  bundle(join(directory, "package"), "99.0.0");
+  mkdirSync(join(directory, "my data/containerd/root"), { recursive: true });
+  writeFileSync(join(directory, "my data/containerd/last-version"), "archive 99.1.0\n");
+  await assert.rejects(
+    stage(local, pack(directory)),
+    /cannot run this node's containers.*Install containerd 99.1/,
+  );
+});
+
 test("looks up a version in SHA256SUMS, which also verifies a package file next to it", async (t) => {
   const directory = scratch(t);
   const file = pack(directory);
   const find = async (requested: string, source?: string) =>
-    (await resolveRelease(requested, source, directory)).targetFor(factsOf("a"));
+    (await resolveRelease(requested, lookupIn(directory, source))).targetFor(factsOf("a"));
   const writeSum = (sum: string) =>
     writeFileSync(join(directory, "SHA256SUMS"), `${sum} *trivet-1.1.0.tgz\r\n`);
   await assert.rejects(find("1.1.0"), /--release-source/);
@@ -244,10 +286,10 @@ test("the verification of a file is never skipped silently", async (t) => {
   const directory = scratch(t);
   const file = pack(directory);
   const { sha256 } = await readPackage(file);
-  assert.match((await resolveRelease(file, undefined, directory)).warning ?? "", /not verified/);
+  assert.match((await resolveRelease(file, lookupIn(directory))).warning ?? "", /not verified/);
   const findWith = (sums: string) => {
     writeFileSync(join(directory, "SHA256SUMS"), sums);
-    return resolveRelease(file, undefined, directory);
+    return resolveRelease(file, lookupIn(directory));
   };
   for (const sums of ["", "<html>404</html>", `${"0".repeat(64)}  other.tgz\n`])
     await assert.rejects(findWith(sums), /lists neither its name nor its checksum/);

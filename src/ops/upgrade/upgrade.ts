@@ -10,7 +10,10 @@ import { version as ownVersion } from "#lib/base/version.ts";
 import { StatusError, toError } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { readManifest } from "#release/manifest.ts";
 import { ReleaseStore } from "#release/release-store.ts";
+import { readInstalledKeys } from "#release/signature.ts";
+import { ownTree } from "#release/tree.ts";
 import { takeLocalBackup } from "#ops/backup/take.ts";
 import { routeName, stateSecret } from "#ops/backup/addresses.ts";
 import { policySchema } from "#ops/backup/policy.ts";
@@ -39,6 +42,7 @@ interface UpgradeOptions extends Pick<Rollout, "timeoutMs" | "isForced" | "step"
   dataDir: string;
   isCluster: boolean;
   isDryRun: boolean;
+  allowsUnsigned: boolean;
   findClosedRoutes: FindClosedRoutes;
 }
 
@@ -77,11 +81,21 @@ export class Upgrade {
     return this.#state;
   }
 
-  /** Takes the node's lock and finds the release. `requested` is a file or a version, and defaults to this release. */
+  /** Takes the node's lock and finds the release. `requested` is a file, a version or "latest", and defaults to this release. */
   async resolve(requested: string | undefined, source: string | undefined): Promise<ResolvedRelease> {
     const releases = new ReleaseStore(this.#options.dataDir);
     await acquireLock(releases, "command");
-    if (requested !== undefined) return resolveRelease(requested, source, releases.directory);
+    if (requested !== undefined)
+      return resolveRelease(requested, {
+        source: source ?? readManifest(ownTree)?.source,
+        downloads: releases.directory,
+        currentVersion: ownVersion,
+        keys: readInstalledKeys(),
+        // Older clusters may have configured a mirror without signatures.
+        requiresSignature:
+          !this.#options.allowsUnsigned &&
+          (source === undefined || this.#identity.settings.signedReleases === true),
+      });
     const { releaseFacts } = await import("./release-facts.ts");
     return releaseFromTarget({ manifest: { version: ownVersion, ...releaseFacts() } });
   }
