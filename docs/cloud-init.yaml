@@ -1,5 +1,5 @@
 #cloud-config
-# A Trivet node on Debian or Ubuntu; see install/unattended.md. Replace the address, the token, the URL and the checksum.
+# A Trivet node on Debian or Ubuntu; see install/unattended.md. Replace the address, the token and the repository.
 write_files:
   - path: /etc/trivet/config.yaml
     content: |
@@ -16,9 +16,5 @@ packages: [ca-certificates, curl]
 runcmd:
   - |
     set -e
-    export DEBIAN_FRONTEND=noninteractive
-    curl --fail --location --retry 10 --output /var/cache/trivet.deb https://files.example/trivet.deb
-    echo "CHECKSUM-FROM-SHA256SUMS  /var/cache/trivet.deb" | sha256sum --check
-    # The package has a config.yaml too: keep the one from above.
-    apt-get install --yes -o Dpkg::Options::=--force-confold /var/cache/trivet.deb
-    trivet up
+    curl --fail --location --retry 10 --output /run/install.sh https://forge.example/OWNER/trivet/releases/download/v0.4.0/install.sh
+    sh /run/install.sh up

@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
+import { dockerCompose } from "../../scripts/test-programs/clients.ts";
 import { arm64Glibc, installedSystem, systems } from "../install/packages/systems.ts";
 
 if (process.getuid?.() !== 0) {
@@ -15,16 +16,22 @@ const missing = [
   ...missingPackages(),
   ...(findExecutable("debootstrap") === undefined ? ["debootstrap"] : []),
   ...(findExecutable("qemu-aarch64") === undefined ? ["qemu-user"] : []),
+  ...(findExecutable("podman") === undefined ? ["podman", "netavark", "aardvark-dns"] : []),
   ...(existsSync(arm64Glibc) ? [] : ["libc6-arm64-cross"]),
 ];
 if (missing.length > 0) {
   console.log(`installing ${missing.join(", ")} ...`);
   await installPackages(missing);
 }
+if (!dockerCompose.isInstalled) await dockerCompose.install();
 for (const system of systems) {
   console.log(`preparing the root file system for ${system} ...`);
   await installedSystem(system);
 }
-execFileSync(process.execPath, [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch"], {
-  stdio: "inherit",
-});
+execFileSync(
+  process.execPath,
+  [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch", "--kind=image"],
+  {
+    stdio: "inherit",
+  },
+);

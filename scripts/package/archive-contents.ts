@@ -1,9 +1,5 @@
-/**
- * Lists the Debian files that the archive bundles. Debian 12's binaries run on the glibc of RHEL 9 and Ubuntu 22.04.
- */
+/** Lists the files of Debian 12 that the archive bundles. `programs.ts` adds containerd and runc. */
 import { cniPlugins } from "#lib/host/paths.ts";
-
-export const suite = "bookworm";
 
 /**
  * The subdirectories of TREE/runtime. `bin` is searched before the host's PATH and `fallback` after it, because
@@ -29,11 +25,6 @@ const luaScripts = { license: "BSD-2-Clause", nginx: ["usr/share/lua/5.1"] };
 
 /** Keyed by Debian package. From library packages, only the libraries that a binary needs are bundled. */
 export const contents: Record<string, Content> = {
-  containerd: {
-    license: "Apache-2.0",
-    bin: ["usr/bin/containerd", "usr/bin/containerd-shim-runc-v2", "usr/bin/ctr"],
-  },
-  runc: { license: "Apache-2.0", bin: ["usr/sbin/runc"] },
   "containernetworking-plugins": {
     license: "Apache-2.0",
     cni: cniPlugins.map((name) => `usr/lib/cni/${name}`),
@@ -51,6 +42,10 @@ export const contents: Record<string, Content> = {
   "wireguard-tools": { license: "GPL-2.0-only", fallback: ["usr/bin/wg"] },
   findutils: { license: "GPL-3.0-or-later", fallback: ["usr/bin/find"] },
   hostname: { license: "GPL-2.0-only", fallback: ["bin/hostname"] },
+  gpgv: { license: "GPL-3.0-or-later", fallback: ["usr/bin/gpgv"] },
+  restic: { license: "BSD-2-Clause", fallback: ["usr/bin/restic"] },
+  "drbd-utils": { license: "GPL-2.0-or-later", fallback: ["lib/drbd/drbdsetup-84", "sbin/drbdmeta"] },
+  "nfs-kernel-server": { license: "GPL-2.0-or-later", fallback: ["usr/sbin/nfsdcld"] },
 
   nginx: { license: "BSD-2-Clause", nginx: ["usr/sbin/nginx"] },
   "libnginx-mod-http-lua": nginxModule,
@@ -69,12 +64,16 @@ export const contents: Record<string, Content> = {
   libblkid1: { license: "LGPL-2.1-or-later" },
   libbpf1: { license: "LGPL-2.1-only OR BSD-2-Clause" },
   libbsd0: { license: "BSD-3-Clause AND BSD-2-Clause AND ISC AND MIT" },
+  "libbz2-1.0": { license: "bzip2-1.0.6" },
   "libcap-ng0": { license: "LGPL-2.1-or-later" },
   libcap2: { license: "BSD-3-Clause OR GPL-2.0-only" },
   libedit2: { license: "BSD-3-Clause" },
   libelf1: { license: "LGPL-3.0-or-later OR GPL-2.0-or-later" },
+  "libevent-core-2.1-7": { license: "BSD-3-Clause" },
   "libgcc-s1": gccLibrary,
+  libgcrypt20: { license: "LGPL-2.1-or-later" },
   libgmp10: { license: "LGPL-3.0-or-later OR GPL-2.0-or-later" },
+  "libgpg-error0": { license: "LGPL-2.1-or-later" },
   libjansson4: { license: "MIT" },
   libmd0: { license: "BSD-3-Clause AND BSD-2-Clause AND ISC AND Beerware" },
   libmnl0: { license: "LGPL-2.1-or-later" },
@@ -86,6 +85,7 @@ export const contents: Record<string, Content> = {
   "libpcre2-8-0": { license: "BSD-3-Clause" },
   libseccomp2: { license: "LGPL-2.1-only" },
   libselinux1: { license: "LicenseRef-public-domain" },
+  "libsqlite3-0": { license: "blessing" },
   "libstdc++6": gccLibrary,
   libtinfo6: { license: "X11" },
   libxtables12: { license: "GPL-2.0-only" },

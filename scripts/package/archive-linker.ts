@@ -25,7 +25,7 @@ const glibcLibraries = /^(ld-linux|lib(c|crypt|m|dl|pthread|rt|resolv)\.so)/;
  * Libraries that are exempt from the `glibcMin` check. They need a newer glibc, but are loaded only on hosts that have
  * that glibc or have no copy of the library.
  */
-const rarelyLoaded = /^(lib(stdc\+\+|gcc_s|crypt)|ngx_stream_js_module)\./;
+const rarelyLoaded = /^(lib(stdc\+\+|gcc_s|crypt|event_core-2)|ngx_stream_js_module)\./;
 
 /** `from` and `to` may be the same file. By default, `searchPath` contains only the bundled libraries. */
 export async function stageBinary(

@@ -1,12 +1,17 @@
-/** The input and output types of the npm, deb and archive builders. */
+/** The input and output types of the package builders. */
 import type { Architecture } from "#release/manifest.ts";
 
 export interface Build {
   /** The root of the checkout. */
   root: string;
   version: string;
+  architectures: readonly Architecture[];
   /** The timestamp of every file and document. */
   epochSeconds: number;
+  /** The address of the repository on a forge, from which the release's locations are derived. A local build has none. */
+  repository: string | undefined;
+  /** The armored public keys that verify later releases. */
+  keys: string | undefined;
   /** Uses minimal compression, for tests. */
   quick: boolean;
   /** Holds downloads between builds. */
@@ -40,4 +45,6 @@ export interface Component {
   hash?: { alg: "SHA-256" | "SHA-512"; content: string };
   /** The libraries that are statically linked into the component. */
   parts?: Pick<Component, "name" | "version" | "purl">[];
+  /** The Debian source package. */
+  source?: { suite: string; name: string; version: string };
 }

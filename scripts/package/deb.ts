@@ -3,15 +3,18 @@ import { hash } from "node:crypto";
 import { appendFileSync, lstatSync, mkdirSync, readFileSync, statSync, symlinkSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { gzipSync } from "node:zlib";
+import { containerdDirectories } from "#lib/host/paths.ts";
 import { packagedUnitDirectory, packagedUnits } from "#ops/service/systemd-units.ts";
 import type { Build, Component, Target } from "./build.ts";
 import { runTool } from "./cache.ts";
 import { debRelations } from "./deb-relations.ts";
-import { filesBelow, replaceFile, walk } from "./files.ts";
+import { filesBelow, fillTemplate, replaceFile, walk } from "./files.ts";
 import { stagePrograms } from "./programs.ts";
 import { writeTar } from "./tar.ts";
 import { compiledTree, writeTreeMetadata, stageTrivet, licensePath } from "./tree.ts";
 
+/** The package replaces the file that the user downloaded, so that apt follows a change of keys. */
+export const aptKeyring = "/usr/share/keyrings/trivet.asc";
 const installDir = "/usr/lib/trivet";
 const docDir = "/usr/share/doc/trivet";
 /** Maps each path to the trivet subcommand that prints its content. */
@@ -41,7 +44,8 @@ type Values = Record<string, string>;
 export async function buildDeb(build: Build, { architecture, directory, file }: Target): Promise<void> {
   const data = join(directory, "data");
   const tree = join(data, installDir);
-  const components = [...(await stagePrograms(build, tree, architecture)), ...stageTrivet(build, tree)];
+  const programs = await stagePrograms(build, tree, architecture, containerdDirectories.deb);
+  const components = [...programs, ...stageTrivet(build, tree)];
   const { glibcMin } = writeTreeMetadata(build, tree, { kind: "deb", architecture, components });
   const values = {
     // dpkg needs "~" to sort a pre-release before its release.
@@ -71,6 +75,7 @@ async function stageSystemFiles(build: Build, data: string, values: Values): Pro
   for (const [path, name] of Object.entries(templatedFiles)) write(path, template(build, name, values));
   for (const [name, text] of Object.entries(packagedUnits(`${installDir}/trivet`)))
     write(`${packagedUnitDirectory}/${name}.service`, text);
+  if (build.keys !== undefined) write(aptKeyring, build.keys);
   for (const [path, target] of Object.entries(links)) {
     mkdirSync(join(data, dirname(path)), { recursive: true });
     symlinkSync(relative(dirname(path), target), join(data, path));
@@ -94,8 +99,7 @@ function stageControlFiles(build: Build, control: string, data: string, baseValu
 }
 
 function template(build: Build, name: string, values: Values): string {
-  const text = readFileSync(join(build.root, "packaging/deb", name), "utf8");
-  return text.replaceAll(/@([A-Z]+)@/g, (match, key: string) => values[key] ?? match);
+  return fillTemplate(join(build.root, "packaging/deb", name), values);
 }
 
 function copyrightLine(component: Component): string {

@@ -1,33 +1,19 @@
-/**
- * Downloads the Debian packages that Trivet bundles, as pinned in packaging/debian-packages.lock.json. An unpinned
- * package is added to that file, so deleting an entry updates the package to Debian's current version.
- */
+/** Downloads the pinned Debian packages that Trivet bundles, and describes them for the SBOM. */
 import { existsSync, mkdtempSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { readIfExists } from "#lib/host/files.ts";
-import type { Architecture } from "#release/manifest.ts";
 import { openApt } from "./apt.ts";
 import type { Apt, AptPackage } from "./apt.ts";
 import type { Build, Component } from "./build.ts";
 import { cached } from "./cache.ts";
+import { linkedLicensesPath, newestOf, pinOf } from "./debian-pins.ts";
+import type { PackageRef } from "./debian-pins.ts";
 import { replaceFile, replaceJsonFile } from "./files.ts";
 
 export interface DebianPackage {
   /** The unpacked files. The directory is in the cache and must not be modified. */
   directory: string;
   component: Omit<Component, "license">;
-}
-
-interface PackageRef {
-  suite: string;
-  architecture: Architecture;
-  name: string;
-}
-
-interface Pin {
-  version: string;
-  sha256: string;
 }
 
 /** Downloads and unpacks one package, without its dependencies. */
@@ -37,7 +23,8 @@ export async function debianPackage(build: Build, ref: PackageRef): Promise<Debi
   const cacheDir = await cached(build, `${name}-${pin.sha256.slice(0, 16)}`, async (directory) => {
     const apt = await openApt(build, suite, architecture);
     // Mirrors drop a version once a point release replaces it.
-    const candidate = apt.packages.find((each) => each.SHA256 === pin.sha256) ?? findCandidate(apt, ref);
+    const pinned = (await apt.versionsOf(name)).find((each) => each.SHA256 === pin.sha256);
+    const candidate = pinned ?? (await newestOf(build, ref));
     await apt.unpack([candidate], directory);
     replaceJsonFile(join(directory, "offer.json"), candidate);
   });
@@ -61,27 +48,15 @@ export async function debianPackage(build: Build, ref: PackageRef): Promise<Debi
         ...part,
         purl: purl(part.name, part.version, "source"),
       })),
+      source: { suite, ...sourceOf(candidate) },
     },
   };
 }
 
-async function pinOf(build: Build, ref: PackageRef): Promise<Pin> {
-  const path = join(build.root, "packaging/debian-packages.lock.json");
-  const readPins = (): Record<string, Pin> => JSON.parse(readIfExists(path) ?? "{}") as Record<string, Pin>;
-  const key = `${ref.suite}/${ref.name}:${ref.architecture}`;
-  const known = readPins()[key];
-  if (known !== undefined) return known;
-  const candidate = findCandidate(await openApt(build, ref.suite, ref.architecture), ref);
-  const pin = { version: candidate.Version, sha256: candidate.SHA256 };
-  const pins = Object.entries({ ...readPins(), [key]: pin });
-  replaceJsonFile(path, Object.fromEntries(pins.toSorted(([a], [b]) => (a < b ? -1 : 1))));
-  return pin;
-}
-
-function findCandidate(apt: Apt, { suite, architecture, name }: PackageRef): AptPackage {
-  const candidate = apt.packages.find((each) => each.Package === name);
-  if (candidate === undefined) throw new Error(`Debian ${suite} has no package ${name} for ${architecture}`);
-  return candidate;
+/** The field `Source` omits the name and the version if they equal those of the binary package. */
+function sourceOf({ Package, Version, Source = Package }: AptPackage): { name: string; version: string } {
+  const [name = Package, version = Version] = Source.split(/[ ()]+/);
+  return { name, version };
 }
 
 /** Returns the source packages that are statically linked into the package. */
@@ -99,7 +74,7 @@ function linkedInto(candidate: AptPackage): { name: string; version: string }[] 
 async function linkedLicenses(build: Build, ref: PackageRef, candidate: AptPackage): Promise<string> {
   const sources = new Set(linkedInto(candidate).map(({ name }) => name));
   if (sources.size === 0) return "";
-  const path = join(build.root, `packaging/linked-licenses/${ref.suite}-${ref.name}.txt.gz`);
+  const path = linkedLicensesPath(build, ref);
   if (!existsSync(path)) {
     const apt = await openApt(build, ref.suite, ref.architecture);
     replaceFile(
@@ -113,7 +88,7 @@ async function linkedLicenses(build: Build, ref: PackageRef, candidate: AptPacka
 /** Takes the copyright file of each source package from its smallest binary package that has one. */
 async function copyrightsOf(apt: Apt, sources: ReadonlySet<string>, directory: string): Promise<string> {
   const bySize = apt.packages.toSorted((a, b) => Number(a.Size) - Number(b.Size));
-  const untried = Map.groupBy(bySize, (each) => (each["Source"] ?? each.Package).split(" ")[0]);
+  const untried = Map.groupBy(bySize, (each) => sourceOf(each).name);
   const texts = new Map<string, string>();
   while (texts.size < sources.size) {
     const round = [...sources.difference(texts)].map((source) => {

@@ -1,5 +1,5 @@
 /** Lists and writes the files of a package, in an order that is independent of the file system and the locale. */
-import { copyFileSync, linkSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, linkSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import type { Dirent } from "node:fs";
 import { dirname, join } from "node:path";
 
@@ -41,4 +41,9 @@ export function linkOrCopy(from: string, to: string): void {
   } catch {
     copyFileSync(from, to);
   }
+}
+
+/** Returns the file's text, with each @KEY@ replaced. */
+export function fillTemplate(path: string, values: Record<string, string>): string {
+  return readFileSync(path, "utf8").replaceAll(/@([A-Z]+)@/g, (match, key: string) => values[key] ?? match);
 }

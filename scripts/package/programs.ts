@@ -1,14 +1,16 @@
-/** Downloads the binaries that both the .deb and the archive bundle: Node and kubectl. */
+/** Downloads the binaries that both the .deb and the archive bundle: Node, kubectl, containerd and runc. */
 import { hash } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Architecture } from "#release/manifest.ts";
 import project from "../../package.json" with { type: "json" };
+import { testingSuite } from "./apt.ts";
 import type { Build, Component } from "./build.ts";
 import { cached, runTool } from "./cache.ts";
 import { debianPackage } from "./debian-packages.ts";
 import { npmOrigin } from "./dependencies.ts";
-import { linkOrCopy } from "./files.ts";
+import { linkOrCopy, replaceFile } from "./files.ts";
+import { baseVersions, withBaseStrtol } from "./older-glibc.ts";
 
 export const nodeVersion = project.dependencies.node;
 export const glibcMinOf = { node: "2.28", kubectl: "2.34" };
@@ -30,23 +32,45 @@ export const nodePackages = {
 };
 
 interface Program {
-  path: string;
+  /** The directory with the binaries. */
+  directory: string;
   component: Component;
 }
 
-/** Copies the binaries into TREE/bin. */
+/** Copies Node and kubectl into TREE/bin, and containerd and runc into `containerdDir` below TREE. */
 export async function stagePrograms(
   build: Build,
   tree: string,
   architecture: Architecture,
+  containerdDir: string,
 ): Promise<Component[]> {
   const programs = await fetchPrograms(build, architecture);
-  for (const { path, component } of programs) linkOrCopy(path, join(tree, "bin", component.name));
-  return programs.map(({ component }) => component);
+  const { node, kubectl, containerd, runc } = programs;
+  const stage = ({ directory }: Program, target: string, ...names: string[]): void => {
+    for (const name of names) linkOrCopy(join(directory, name), join(tree, target, name));
+  };
+  stage(node, "bin", "node");
+  stage(kubectl, "bin", "kubectl");
+  stage(containerd, containerdDir, "containerd", "containerd-shim-runc-v2", "ctr");
+  const portableRunc = withBaseStrtol(readFileSync(join(runc.directory, "runc")), baseVersions[architecture]);
+  replaceFile(join(tree, containerdDir, "runc"), portableRunc, 0o755);
+  return Object.values(programs).map(({ component }) => component);
 }
 
-export async function fetchPrograms(build: Build, architecture: Architecture): Promise<Program[]> {
-  return [await fetchNode(build, architecture), await fetchKubectl(build, architecture)];
+export async function fetchPrograms(
+  build: Build,
+  architecture: Architecture,
+): Promise<Record<"node" | "kubectl" | "containerd" | "runc", Program>> {
+  async function fromDebian(name: string): Promise<Program> {
+    const { directory, component } = await debianPackage(build, { suite: testingSuite, architecture, name });
+    return { directory: join(directory, "usr/bin"), component: { ...component, license: "Apache-2.0" } };
+  }
+  return {
+    node: await fetchNode(build, architecture),
+    kubectl: await fromDebian("kubectl"),
+    containerd: await fromDebian("containerd"),
+    runc: await fromDebian("runc"),
+  };
 }
 
 async function fetchNode(build: Build, architecture: Architecture): Promise<Program> {
@@ -62,7 +86,7 @@ async function fetchNode(build: Build, architecture: Architecture): Promise<Prog
     rmSync(file);
   });
   return {
-    path: join(directory, "package/bin/node"),
+    directory: join(directory, "package/bin"),
     component: {
       name: "node",
       version: nodeVersion,
@@ -84,14 +108,4 @@ function nodeLibraries(): NonNullable<Component["parts"]> {
       version,
       purl: `pkg:generic/${name}@${encodeURIComponent(version)}`,
     }));
-}
-
-/** Debian 14 has kubectl in Trivet's Kubernetes version for both architectures. */
-async function fetchKubectl(build: Build, architecture: Architecture): Promise<Program> {
-  const { directory, component } = await debianPackage(build, {
-    suite: "forky",
-    architecture,
-    name: "kubectl",
-  });
-  return { path: join(directory, "usr/bin/kubectl"), component: { ...component, license: "Apache-2.0" } };
 }

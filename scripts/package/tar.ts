@@ -4,6 +4,7 @@
  */
 import { createReadStream, createWriteStream, lstatSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { constants, createGzip, createZstdCompress } from "node:zlib";
 import { pack } from "tar-stream";
@@ -12,7 +13,7 @@ import type { Build } from "./build.ts";
 import { walk } from "./files.ts";
 
 export interface TarOptions {
-  compression: "gzip" | "zstd";
+  compression: "gzip" | "zstd" | "none";
   /** Paths to write first, for readers that need only these. */
   first?: readonly string[];
   /** The name of the top-level directory, which prefixes all other names. */
@@ -21,7 +22,7 @@ export interface TarOptions {
 
 const chunkSize = 1 << 20;
 
-/** Archives the content of `directory`. Files get mode 0644 or 0755. */
+/** Archives the content of `directory`. Files get mode 0644 or 0755, and sticky directories 1777. */
 export async function writeTar(
   build: Pick<Build, "epochSeconds" | "quick">,
   directory: string,
@@ -43,7 +44,7 @@ export async function writeTar(
 
 async function add(archive: Pack, path: string, name: string, mtime: Date): Promise<void> {
   const stats = lstatSync(path);
-  const mode = stats.mode & 0o100 ? 0o755 : 0o644;
+  const mode = stats.mode & 0o1000 ? 0o1777 : stats.mode & 0o100 ? 0o755 : 0o644;
   const header = { name, mode, mtime, uid: 0, gid: 0, uname: "root", gname: "root" };
   if (stats.isDirectory()) archive.entry({ ...header, type: "directory", name: `${name}/` });
   else if (stats.isSymbolicLink())
@@ -74,6 +75,7 @@ async function* inEvenChunks(source: AsyncIterable<unknown>): AsyncGenerator<Buf
 }
 
 function compressor(compression: TarOptions["compression"], quick: boolean): NodeJS.ReadWriteStream {
+  if (compression === "none") return new PassThrough();
   if (compression === "gzip") return createGzip({ chunkSize, level: quick ? 1 : 9 });
   const params = {
     [constants.ZSTD_c_compressionLevel]: quick ? -20 : 12,

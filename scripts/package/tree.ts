@@ -4,11 +4,13 @@ import { buildBundle } from "#main/bundle/build.ts";
 import { releaseFacts } from "#ops/upgrade/release-facts.ts";
 import { manifestName, packageFileName } from "#release/manifest.ts";
 import type { ReleaseManifest } from "#release/manifest.ts";
+import { keysName } from "#release/signature.ts";
 import project from "../../package.json" with { type: "json" };
 import type { Build, Component } from "./build.ts";
 import { stageDependencies } from "./dependencies.ts";
 import { filesBelow, replaceFile, replaceJsonFile, linkOrCopy } from "./files.ts";
 import { stageJavaScript } from "./javascript.ts";
+import { locationsOf } from "./locations.ts";
 import { glibcMinOf, nodeVersion } from "./programs.ts";
 import { sbomOf } from "./sbom.ts";
 
@@ -29,6 +31,7 @@ export async function compileTree(build: Build): Promise<void> {
   const tree = compiledTree(build);
   stageJavaScript(build, tree);
   replaceJsonFile(join(tree, "package.json"), packageJson(build));
+  if (build.keys !== undefined) replaceFile(join(tree, keysName), build.keys);
   compiled.set(build, stageDependencies(build, tree));
   await buildBundle({ tree, extension: ".js", directory: join(tree, "bundle") });
 }
@@ -58,13 +61,15 @@ export function writeTreeMetadata(build: Build, tree: string, description: Descr
     glibcMin,
     nodeVersion,
     ...releaseFacts(),
+    ...(build.repository && { source: locationsOf(build.repository).release }),
   };
   replaceJsonFile(join(tree, manifestName), release);
   const components = [...new Map(description.components.map((each) => [each.purl, each])).values()];
   for (const each of components) replaceFile(join(tree, licensePath(each)), each.licenseText);
   const sbom = sbomOf(release, components, build.epochSeconds);
   replaceJsonFile(join(tree, "sbom.cdx.json"), sbom);
-  replaceJsonFile(join(build.finishedDir, `${packageFileName(release)}.cdx.json`), sbom);
+  const name = packageFileName(release) + (kind === "image" ? `.${architecture}` : "");
+  replaceJsonFile(join(build.finishedDir, `${name}.cdx.json`), sbom);
   return release;
 }
 

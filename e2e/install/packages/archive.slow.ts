@@ -8,12 +8,13 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { version } from "#lib/base/version.ts";
 import { cniPlugins } from "#lib/host/paths.ts";
+import { demoImage } from "#ops/setup/demo.ts";
 import { sha256OfFile } from "#release/download.ts";
 import { must, root as checkout, run, waitFor } from "../../harness/harness.ts";
 import { buildTestPackage, nextVersion } from "./test-package.ts";
 import { bootCleanRoots } from "./clean-root.ts";
 import type { CleanRoot } from "./clean-root.ts";
-import { testLifecycle } from "./lifecycle.ts";
+import { testLifecycle, upgrade } from "./lifecycle.ts";
 import { arm64Glibc, systems } from "./systems.ts";
 
 async function installCommands(root: CleanRoot): Promise<string> {
@@ -48,6 +49,25 @@ test("two machines with nothing but the archive form a cluster, with a registry"
   );
 });
 
+test("a node whose archive had containerd 1.6 moves to version 2 without restarting containers", async (t) => {
+  const [root] = await bootCleanRoots(t, "debian-12");
+  const runtime = () => root.must("kubectl get nodes -o jsonpath='{..containerRuntimeVersion}'");
+  const printContainers = "kubectl get pods -o jsonpath='{..containerID}'";
+  await root.must(`${await installCommands(root)}
+    for name in containerd runc; do dpkg-deb --extract /srv/packages/$name.deb debian; done
+    cp debian/usr/bin/{containerd,containerd-shim-runc-v2,ctr} debian/usr/sbin/runc /opt/trivet/runtime/bin
+    trivet up && trivet demo`);
+  await upgrade(root, await root.copy(await buildTestPackage("archive", { version: nextVersion })));
+  assert.match(await runtime(), /^containerd:\/\/1\.6/);
+  await root.must(`trivet images export demo.tar ${demoImage} && trivet images import demo.tar`);
+  const containers = await root.must(printContainers);
+  await root.must("trivet restart");
+  await waitFor("containerd 2", async () => (await runtime()).startsWith("containerd://2."));
+  await root.must("kubectl exec deployment/trivet-demo -- true");
+  assert.equal(await root.must(printContainers), containers);
+  await root.must("kubectl delete pods --all && trivet demo && trivet check");
+});
+
 test("another build of the archive, with another umask, has the same bytes", async () => {
   const first = await buildTestPackage("archive", { architecture: "arm64" });
   const out = mkdtempSync("/var/lib/again-");
@@ -66,7 +86,7 @@ test("another build of the archive, with another umask, has the same bytes", asy
 
 test("the binaries of the arm64 archive need only glibc", async () => {
   const file = await buildTestPackage("archive", { architecture: "arm64" });
-  assert.ok(statSync(file).size <= 150e6);
+  assert.ok(statSync(file).size <= 170e6);
   const tree = mkdtempSync("/var/lib/arm64-");
   await must("tar", ["-xzf", file, "--strip-components=1", "-C", tree]);
   const start = (program: string, args: string[], env = {}) =>
@@ -92,10 +112,13 @@ test("the binaries of the arm64 archive need only glibc", async () => {
     bridge: "-V",
     tc: "-V",
     busybox: "--help",
+    restic: "version",
     "containerd-shim-runc-v2": "-v",
   };
   for (const place of ["runtime/bin", "runtime/fallback"])
-    for (const name of readdirSync(join(tree, place)).filter((each) => !/^(runc|nft|ip6?tables)/.test(each)))
+    for (const name of readdirSync(join(tree, place)).filter(
+      (each) => !/^(runc|nft|ip6?tables|drbd|nfsdcld)/.test(each),
+    ))
       assert.match(await start(`${place}/${name}`, [flags[name] ?? "--version"]), /\d\.\d/, name);
   for (const name of cniPlugins)
     assert.match(await start(`runtime/cni/${name}`, [], { CNI_COMMAND: "VERSION" }), /supportedVersions/);

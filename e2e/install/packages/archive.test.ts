@@ -15,8 +15,8 @@ test("the archive, offline", { skip: skipUnlessSlow }, async (t) => {
   const before = root.files();
   const install = `trivet-${version}/install`;
 
-  await t.test("is at most 150 MB, even with the fastest compression", () => {
-    assert.ok(statSync(root.pathOf(file)).size <= 150e6);
+  await t.test("is at most 170 MB, even with the fastest compression", () => {
+    assert.ok(statSync(root.pathOf(file)).size <= 170e6);
   });
 
   await t.test("is rejected if truncated", async () => {
@@ -35,7 +35,7 @@ test("the archive, offline", { skip: skipUnlessSlow }, async (t) => {
     const sbom = readFileSync(root.pathOf("/opt/trivet/sbom.cdx.json"), "utf8");
     const { components } = JSON.parse(sbom) as { components: { name: string }[] };
     const licenses = readdirSync(root.pathOf("/opt/trivet/licenses"));
-    for (const name of ["node", "kubectl", ...Object.keys(contents)]) {
+    for (const name of ["node", "kubectl", "containerd", "runc", ...Object.keys(contents)]) {
       assert.ok(
         components.some((each) => each.name === name),
         name,

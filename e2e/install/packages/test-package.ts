@@ -2,12 +2,13 @@
  * Builds release packages (.deb, .tar.gz, npm) of this checkout for tests. They are cached on the test host (a
  * temporary sandbox without outside connectivity), so each is built once per run and then discarded.
  */
-import { existsSync } from "node:fs";
+import { existsSync, mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { version as currentVersion } from "#lib/base/version.ts";
 import { packageFileName } from "#release/manifest.ts";
 import type { Architecture, PackageKind } from "#release/manifest.ts";
 import { must, root } from "../../harness/harness.ts";
+import { repository } from "./forge.ts";
 
 export const nextVersion = currentVersion.replace(/\d+$/, (patch) => String(Number(patch) + 1));
 export const ownArchitecture: Architecture = process.arch === "arm64" ? "arm64" : "amd64";
@@ -31,4 +32,29 @@ export async function buildTestPackage(kind: PackageKind, options: BuildOptions 
   if (!existsSync(file))
     await must(process.execPath, [join(root, "scripts/package.ts"), ...flags], { timeoutMs: 1_800_000 });
   return file;
+}
+
+/** Builds the files of a published release in a new directory. */
+export async function buildTestRelease(kinds: string, ...flags: string[]): Promise<string> {
+  const out = mkdtempSync("/var/lib/trivet-test-release-");
+  const args = [
+    "--kind",
+    kinds,
+    "--arch",
+    ownArchitecture,
+    "--quick",
+    "--repository",
+    repository,
+    "--out",
+    out,
+  ];
+  await must(process.execPath, [join(root, "scripts/package.ts"), ...args, ...flags], {
+    timeoutMs: 1_800_000,
+  });
+  return out;
+}
+
+/** Returns the directory that `scripts/release test` has named, or else builds a release. */
+export async function releaseUnderTest(kinds: string): Promise<string> {
+  return process.env["TRIVET_RELEASE_DIR"] ?? buildTestRelease(kinds);
 }
