@@ -14,7 +14,7 @@ jobs:
       matrix:
         group: [scenarios, packages, platforms, machines, replication, faults, crashes]
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           # The upgrade tests check out earlier releases.
           fetch-depth: 0

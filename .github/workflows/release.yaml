@@ -7,22 +7,45 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
-  packages:
-    needs: test
+  build:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          # The test setup checks out earlier releases.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/debian
+        env:
+          TRIVET_REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
+          TRIVET_RELEASE_TAG: ${{ github.ref_name }}
+        with:
+          command: npm ci && scripts/release build test
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: release
+          path: dist/release
+          compression-level: 0
+          retention-days: 7
+  # Only this job can write or sign. It runs no npm package, and nothing that was built.
+  publish:
+    needs: [test, build]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
     permissions:
       contents: write
+      packages: write
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
-      - name: Check that the tag matches the version
-        run: test "$GITHUB_REF_NAME" = "v$(jq --raw-output .version package.json)"
-      - uses: ./.github/actions/debian
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with:
-          command: npm ci && npm run package
-      - name: Create a draft release
+          name: release
+          path: dist/release
+      - run: scripts/release sign publish
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file CHANGELOG.md dist/*
+          TRIVET_SIGNING_KEY: ${{ secrets.TRIVET_SIGNING_KEY }}

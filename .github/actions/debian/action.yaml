@@ -9,7 +9,7 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
       with:
         init-shell: none
     - shell: bash
@@ -20,11 +20,11 @@ runs:
       run: |
         # The volumes keep containerd's snapshots off the container's overlay file system.
         docker run --rm --init --privileged --cgroupns=host \
-          --env CI --env COMMAND --env TRIVET_ALLOWED_SKIPS \
+          --env CI --env COMMAND --env TRIVET_ALLOWED_SKIPS --env TRIVET_REPOSITORY --env TRIVET_RELEASE_TAG \
           --volume /tmp --volume /var --volume /dev:/dev --volume /lib/modules:/lib/modules:ro \
           --volume "$(command -v micromamba):/usr/local/bin/micromamba:ro" \
           --volume "$PWD:/work/trivet" --workdir /work/trivet \
-          debian:12 sh -ec '
+          debian:12@sha256:813017f3d62be4b5891a7acca6a01bdcd4b8513daa81b1ab99d3a50385b26931 sh -ec '
             apt-get update
             apt-get install --yes --no-install-recommends ca-certificates git kmod libatomic1 npm procps xz-utils
             git config --system --add safe.directory "*"
