@@ -5,7 +5,7 @@
 import type { Command } from "commander";
 
 /** Commands whose arguments belong to another program. */
-const passThroughCommands = new Set(["kubectl", "helm", "exec"]);
+const passThroughCommands = new Set(["kubectl", "helm", "ctr", "exec"]);
 /** Words that can precede a command's name: a prompt, a wrapper, a YAML key or a variable assignment. */
 const commandPrefix = /^(\$|--?|-E|sudo|env|exec|time|watch|if|do|then|until|command:|shell:|\w+=.*)$/;
 const placeholder = /^([A-Z$<"'…]|\.\.\.)/;
