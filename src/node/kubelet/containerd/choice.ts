@@ -35,6 +35,7 @@ export interface ContainerdChoice extends Installation {
 
 type LastUse = Pick<Installation, "source" | "version">;
 
+export const shimName = "containerd-shim-runc-v2";
 const recordName = "last-version";
 const unknownVersion = "0.0.0";
 
@@ -91,7 +92,7 @@ async function findInstallations(bundledDir: string | undefined): Promise<Instal
   const bundled = bundledDir && findExecutableIn([bundledDir], "containerd");
   const found: Installation[] = [];
   // A broken or partial installation on the host must not stop a node that has the bundled containerd.
-  if (host && (!bundled || findExecutableIn(hostDirs, "containerd-shim-runc-v2"))) {
+  if (host && (!bundled || findExecutableIn(hostDirs, shimName))) {
     const version = await versionOf(host).catch((error: unknown) =>
       bundled ? undefined : Promise.reject(error),
     );

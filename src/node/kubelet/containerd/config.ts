@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto";
 import { stat } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { readConfinement } from "#lib/host/confinement.ts";
 import {
@@ -15,7 +15,7 @@ import {
 } from "#lib/host/paths.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import { parserWrapper } from "./apparmor.ts";
-import { chooseContainerd } from "./choice.ts";
+import { chooseContainerd, shimName } from "./choice.ts";
 import type { ContainerdChoice } from "./choice.ts";
 import { readDropIns } from "./drop-ins.ts";
 import type { DropIn } from "./drop-ins.ts";
@@ -56,6 +56,11 @@ export interface ContainerdSetup {
   choice: ContainerdChoice | undefined;
   /** Scripts to write before the start, by path. */
   scripts: Record<string, string>;
+  /**
+   * The shim to copy before the start, if an upgrade can replace it under the running daemon. containerd 1.6 cannot start
+   * pods with the shim of version 2.
+   */
+  shim: { from: string | undefined; to: string };
   /** Does not include the drop-ins. */
   config: string;
   dropIns: DropIn[];
@@ -81,6 +86,11 @@ export async function containerdSetup(
   const parser = findExecutable("apparmor_parser");
   const wrappers = join(settings.dir, "bin");
   const scripts = parser === undefined ? {} : { [join(wrappers, "apparmor_parser")]: parserWrapper(parser) };
+  const followsRelease = choice?.source === "archive" && Boolean(process.env["TRIVET_RELEASE_LINK"]);
+  const shim = {
+    from: followsRelease ? join(dirname(program), shimName) : undefined,
+    to: join(wrappers, shimName),
+  };
   const path = variables["PATH"] ?? (choice?.searchPath ?? executableDirectories()).join(":");
   const confinement = await readConfinement();
   const config = containerdConfig(settings, socket, {
@@ -95,11 +105,13 @@ export async function containerdSetup(
     settings.wrapper !== undefined,
     parser !== undefined && scripts,
     ...dropIns,
+    ...(followsRelease ? [shim.to] : []),
   ];
   return {
     program,
     choice,
     scripts,
+    shim,
     config,
     dropIns,
     environment: {
@@ -108,7 +120,7 @@ export async function containerdSetup(
       ...process.env,
       ...variables,
       // Shims look for runc in PATH at each call, and so find it after Docker's package has replaced Debian's.
-      PATH: parser === undefined ? path : `${wrappers}:${path}`,
+      PATH: parser === undefined && !followsRelease ? path : `${wrappers}:${path}`,
     },
     digest: createHash("sha256").update(JSON.stringify(inputs)).digest("hex"),
   };

@@ -4,7 +4,7 @@
  * outdated.
  */
 import { closeSync, existsSync, openSync } from "node:fs";
-import { mkdir, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { copyFile, link, mkdir, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { FatalError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
@@ -226,6 +226,7 @@ class Supervisor implements Containerd {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await writeFile(path, text, { mode: 0o700 });
     }
+    await placeShim(setup.shim);
     await writeFile(join(dir, "started-with"), digest, { mode: 0o600 });
     const log = openSync(join(dir, "containerd.log"), "a");
     const [command, ...args] = [...(wrapper?.() ?? []), program, "--config", join(dir, "config.toml")];
@@ -284,6 +285,14 @@ class Supervisor implements Containerd {
     }
     this.#watch();
   }
+}
+
+/** A hard link shares its memory and disk space with the release's file. */
+async function placeShim({ from, to }: ContainerdSetup["shim"]): Promise<void> {
+  await rm(to, { force: true });
+  if (from === undefined) return;
+  await mkdir(dirname(to), { recursive: true, mode: 0o700 });
+  await link(from, to).catch(() => copyFile(from, to));
 }
 
 function lastLogLine(log: string): string {
