@@ -44,9 +44,9 @@ export function restoreByName(
   return withNamedBackup(context, name, flags, async (input, backup) => {
     const hasVolumeData = (await findManifest(backup, flags.dataDir)) !== undefined;
     await restoreCommand(context, input, flags);
-    if (hasVolumeData && !flags.keysOnly)
+    if (hasVolumeData && !flags.keysOnly && !flags.dryRun)
       context.print(
-        `\nVolume data is restored separately. Join the nodes, remove the lost ones, and run:\n  trivet backups restore-volumes ${backup.name} --all${flags.from === undefined ? "" : ` --from ${flags.from}`}`,
+        `\nVolume data is restored separately. Join the nodes, remove the lost ones, and run this with the same passphrase and S3 flags:\n  trivet backups restore-volumes ${backup.name} --all${flags.from === undefined ? "" : ` --from ${flags.from}`}`,
       );
   });
 }
