@@ -32,6 +32,7 @@ import { bypassProxyForCluster } from "#lib/http/proxy-rules.ts";
 import { createLogger } from "#lib/host/logger.ts";
 import { defaultPorts } from "#cluster/state/defaults.ts";
 import type { NodeContext } from "./components/context.ts";
+import { startLogRotation } from "./components/log-rotation.ts";
 import { AddressWatcher } from "#ops/setup/address-watcher.ts";
 import { resolveStartupAddress, withSecondAddress } from "#ops/setup/node-address.ts";
 
@@ -70,6 +71,7 @@ export async function serve(options: ServeOptions): Promise<void> {
   const fencing = await NodeFencing.resume(options.dataDir, logger);
   bypassProxyForCluster(identity.settings);
   collectWhenIdle();
+  startLogRotation(options.dataDir, logger);
   const lifecycle = new Lifecycle(logger);
   const hostAddress = lifecycle.add("address watcher", new AddressWatcher(options.dataDir, identity, logger));
   const node = { dataDir: options.dataDir, identity, hostAddress, fencing, lifecycle, logger };

@@ -7,6 +7,7 @@
 import { randomUUID } from "node:crypto";
 import * as fs from "node:fs";
 import { join, resolve } from "node:path";
+import { rotateLog } from "#lib/host/rotate-log.ts";
 import * as v from "valibot";
 import { parseJson } from "#lib/base/validate.ts";
 import { runSync } from "#lib/host/subprocess.ts";
@@ -133,11 +134,8 @@ export class ProxyDirectory {
     for (const name of stale) if (name !== tableFileOf(configId)) fs.rmSync(join(this.path, name));
   }
 
-  /** nginx writes the log in append mode, so the file can be truncated while it is open. */
   rotateLog(): void {
-    if ((fs.statSync(this.log, { throwIfNoEntry: false })?.size ?? 0) < logBytesMax) return;
-    fs.copyFileSync(this.log, `${this.log}.1`);
-    fs.truncateSync(this.log);
+    rotateLog(this.log, logBytesMax);
   }
 
   #ensureDirectory(name: string, uid: number, mode: number): void {

@@ -17,6 +17,7 @@ import type { ApiClient } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { listCertificates } from "./certificates.ts";
 import { readTail } from "#lib/host/file-tail.ts";
+import { readRotatedLog } from "#lib/host/rotate-log.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { run } from "#lib/host/subprocess.ts";
 import { ownKubeconfigPath } from "#cluster/state/api-servers.ts";
@@ -103,7 +104,7 @@ function hostCollectors(dataDir: string, version: string, identity: NodeIdentity
     "certificates.json": () => formatJson(listCertificates(dataDir, Date.now())),
     "datastore-files.txt": () => listFiles(join(dataDir, "replica")),
     "trivet.log": () => `${serviceManagerOf(dataDir).readLog(logLinesMax).join("\n")}\n`,
-    "containerd.log": () => readTail(join(dataDir, "containerd", "containerd.log")),
+    "containerd.log": () => readRotatedLog(join(dataDir, "containerd", "containerd.log"), 8 << 20),
   };
 }
 

@@ -51,6 +51,7 @@ const nodeEntries = new Set([
   "superseded",
   "supervisor.pid",
   "trivet.log",
+  "trivet.log.1",
   "trivet.pid",
   "undo",
   "w.sock",

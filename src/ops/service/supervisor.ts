@@ -2,7 +2,7 @@
 import { closeSync, existsSync, openSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { waitForProcessExit, sendSignal } from "#lib/host/processes.ts";
-import { readTail } from "#lib/host/file-tail.ts";
+import { readRotatedLog } from "#lib/host/rotate-log.ts";
 import type { NodeProcess } from "#lib/host/pid-file.ts";
 import { processFromPidFile, writePidFile } from "#lib/host/pid-file.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
@@ -39,7 +39,7 @@ export function supervisor(dataDir: string): ServiceManager {
     },
     readLog: (count) =>
       existsSync(logPath)
-        ? readTail(logPath, count * bytesPerLine)
+        ? readRotatedLog(logPath, count * bytesPerLine)
             .trimEnd()
             .split("\n")
             .slice(-count)

@@ -136,7 +136,7 @@ function readRecord(dir: string): Promise<string | undefined> {
   return readFile(join(dir, recordName), "utf8").catch(ignoreErrorCodes("ENOENT"));
 }
 
-/** The log is never rotated, so it is searched outside this process. */
+/** Releases without a record never rotated the log, so it is searched outside this process. */
 async function lastLoggedStart(log: string): Promise<string> {
   const script = `grep -as '^time="[^"]*" level=info msg="starting containerd"' "$0" | tail -n 1`;
   return (await run("/bin/sh", ["-c", script, log], { timeoutMs: 600_000 })).split(" version=")[1] ?? "";
