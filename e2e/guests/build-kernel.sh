@@ -20,6 +20,7 @@ if [ ! -d source ]; then
   "${apt[@]}" update
   "${apt[@]}" download linux-source-6.12
   dpkg-deb --fsys-tarfile ./*.deb | tar -xO ./usr/src/linux-source-6.12.tar.xz | tar -xJC source --strip-components=1
+  sed -i -f "$here/../install/machines/xsave.sed" source/arch/x86/um/os-Linux/registers.c
   cd ..
   mv download/source .
   rm -r download
