@@ -83,13 +83,13 @@ export class GuestCluster {
   }
 
   /** Boots all guests with the source of a checkout. */
-  async start(checkout = root): Promise<void> {
+  async start(checkout = root, memoryMb?: number): Promise<void> {
     if (this.guests.length === 0) throw new Error('there are no guests: run "e2e/guests/guests up"');
     await this.stop();
     await publishSource(checkout);
     await installKernel();
     await createNetwork(this.guests.map(({ name }) => name));
-    await Promise.all(this.guests.map((guest) => guest.powerOn()));
+    await Promise.all(this.guests.map((guest) => guest.powerOn(memoryMb)));
     if (!existsSync(kubeconfig)) return;
     extractCredentials();
     await this.waitUntilReady();

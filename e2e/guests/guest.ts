@@ -63,8 +63,8 @@ export class Guest {
   }
 
   /** Resolves when the guest accepts commands. Trivet is then still starting. */
-  async powerOn(): Promise<void> {
-    if (!this.isRunning) this.#boot();
+  async powerOn(memoryMb = 1400): Promise<void> {
+    if (!this.isRunning) this.#boot(memoryMb);
     await this.must("true");
   }
 
@@ -134,7 +134,7 @@ export class Guest {
     return text === undefined ? undefined : (JSON.parse(text) as ProcessId);
   }
 
-  #boot(): void {
+  #boot(memoryMb: number): void {
     const share = join(this.directory, "share");
     rmSync(share, { recursive: true, force: true });
     mkdirSync(share);
@@ -143,7 +143,8 @@ export class Guest {
       `hostfs=${share}`,
       `vec0:transport=tap,gro=1,ifname=${this.name},mac=02:00:00:00:00:0${this.#number}`,
       `systemd.hostname=${this.name}`,
-      ..."mem=1400M root=/dev/ubda rw rootflags=discard uml_dir=/dev/shm drbd.minor_count=1".split(" "),
+      `mem=${memoryMb}M`,
+      ..."root=/dev/ubda rw rootflags=discard uml_dir=/dev/shm drbd.minor_count=1".split(" "),
       ..."apparmor=0 audit=0 con=null con0=null,fd:1 con1=null ssl=null".split(" "),
       // With io_uring, user-mode Linux 6.12 corrupts the memory of processes. Linux 6.1 ignores the parameter.
       "sysctl.kernel.io_uring_disabled=2",

@@ -24,11 +24,8 @@ const preparations: Record<string, () => Promise<unknown>> = {
     await installedSystem("debian-13");
     await new Machine(13).build();
   },
-  async arm64() {
-    await installMissing({ "qemu-system-aarch64": "qemu-system-arm", depmod: "kmod", xz: "xz-utils" });
-    await installedSystem("debian-13-arm64");
-    fetchBundledPrograms("arm64");
-  },
+  arm64: prepareArm64,
+  "small-machine": prepareArm64,
 };
 
 if (process.getuid?.() !== 0) {
@@ -44,6 +41,12 @@ for (const file of process.argv.slice(2)) {
   await prepare();
 }
 
+async function prepareArm64(): Promise<void> {
+  await installMissing({ "qemu-system-aarch64": "qemu-system-arm", depmod: "kmod", xz: "xz-utils" });
+  await installedSystem("debian-13-arm64");
+  fetchBundledPrograms("arm64");
+}
+
 /** Takes Debian packages, by a program that each provides. */
 async function installMissing(packages: Record<string, string>): Promise<void> {
   const tools = Object.entries(packages).flatMap(([program, name]) =>
@@ -54,6 +57,12 @@ async function installMissing(packages: Record<string, string>): Promise<void> {
 }
 
 function fetchBundledPrograms(architecture: Architecture): void {
-  const args = [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch", "--arch", architecture];
+  const args = [
+    `${import.meta.dirname}/../../scripts/package.ts`,
+    "--fetch",
+    "--kind=image",
+    "--arch",
+    architecture,
+  ];
   execFileSync(process.execPath, args, { stdio: "inherit" });
 }
