@@ -459,11 +459,14 @@ export class Replica {
   }
 
   #scheduleTick(): void {
-    this.#timer = this.ports.clock.setTimer(this.config.timing.tickMs, () => {
+    const { tickMs, heartbeatTicks } = this.config.timing;
+    // A wake-up costs an idle node more than a tick. Only an election needs a finer time than the heartbeat interval.
+    const ticks = this.#node.role === "leader" ? heartbeatTicks : 1;
+    this.#timer = this.ports.clock.setTimer(ticks * tickMs, () => {
       if (this.#stopped) return;
       this.#scheduleTick();
       try {
-        this.#tick();
+        for (let tick = 0; tick < ticks && !this.#stopped; tick++) this.#tick();
       } catch (error) {
         this.#fail(toError(error));
       }
