@@ -115,3 +115,17 @@ test("a server that never responds exceeds the deadline, or fails the keep-alive
   });
   await assert.rejects(watchful.call(range, {}), { code: "Unavailable", wasSent: false });
 });
+
+test("a deadline gives the same error if the server notices it first", async (t) => {
+  const path = socketPath(t);
+  const late: grpc.handleUnaryCall<object, object> = (_, respond) => {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 30);
+    respond({ code: grpc.status.DEADLINE_EXCEEDED, details: "the server's text" });
+  };
+  await serve(t, path, { Range: late });
+  using channel = unixChannel(path);
+  await assert.rejects(channel.call(range, {}, { timeoutMs: 600_000 }), { details: "the server's text" });
+  // Keeps the client's own timer from firing.
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  await assert.rejects(channel.call(range, {}, { timeoutMs: 20 }), { details: "context deadline exceeded" });
+});

@@ -53,6 +53,8 @@ interface Connection {
   calls: number;
 }
 
+/** Timers count whole milliseconds, so they can fire a little early. */
+const timerErrorMs = 5;
 const redialBackoff = { initialMs: 100, maxMs: 1000 };
 const windowBytes = 4 << 20;
 const maxTimerMs = 2 ** 31 - 1;
@@ -138,6 +140,9 @@ export class GrpcChannel implements Disposable {
         try {
           return await this.#withSession(ended.signal, (session) => exchange(session, call));
         } catch (error) {
+          // The server has the same deadline, and its timer may fire first.
+          const isDue = performance.now() >= deadlineMs - timerErrorMs;
+          if (isDue && error instanceof GrpcError && error.code === "DeadlineExceeded") expire();
           ended.signal.throwIfAborted();
           const isRepeated = error instanceof GrpcError && !error.wasSent && waitForReady && !this.#isClosed;
           if (!isRepeated) throw error;
