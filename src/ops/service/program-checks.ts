@@ -37,7 +37,8 @@ export function missingPackages(find: Find = findProgram): string[] {
 
 /** Returns a PATH with the host binaries that this command found. The node takes bundled binaries from its own release. */
 export function nodeSearchPath(): string {
-  const found = required.flatMap(({ programs }) => findExecutableIn(hostDirectories(), programs[0]) ?? []);
+  const directories = hostDirectories();
+  const found = required.flatMap(({ programs }) => findExecutableIn(directories, programs[0]) ?? []);
   return [...new Set([...systemDirectories, ...found.map(dirname)])].join(":");
 }
 

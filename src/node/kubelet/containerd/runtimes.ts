@@ -2,8 +2,7 @@
  * Builds containerd's RuntimeClass handlers: runc, well-known runtimes found on the host, and runtimes configured by
  * the administrator.
  */
-import { join } from "node:path";
-import { findExecutable, isExecutableFile } from "#lib/host/paths.ts";
+import { findExecutable, findExecutableIn } from "#lib/host/paths.ts";
 
 export interface RuntimeSettings {
   /** A runc-compatible binary or, if `type` is set, the shim binary. */
@@ -40,8 +39,7 @@ export function findRuntimes(
 ): Record<string, RuntimeSettings> {
   const found = Object.entries(wellKnown).flatMap(([handler, runtime]) => {
     const name = runtime.program!;
-    const program =
-      vendorDirectories.map((each) => join(each, name)).find(isExecutableFile) ?? findExecutable(name);
+    const program = findExecutableIn(vendorDirectories, name) ?? findExecutable(name);
     return program === undefined ? [] : [[handler, { ...runtime, program }] as const];
   });
   return { runc: {}, ...Object.fromEntries(found), ...configured };
