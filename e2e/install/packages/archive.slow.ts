@@ -60,11 +60,15 @@ test("a node whose archive had containerd 1.6 moves to version 2 without restart
   await upgrade(root, await root.copy(await buildTestPackage("archive", { version: nextVersion })));
   assert.match(await runtime(), /^containerd:\/\/1\.6/);
   await root.must(`trivet images export demo.tar ${demoImage} && trivet images import demo.tar`);
+  assert.match(await root.must("trivet ctr --version"), / 1\.6/);
+  await root.must("trivet images export-local >all.tar && trivet images import all.tar");
   const containers = await root.must(printContainers);
   await root.must("trivet restart");
   await waitFor("containerd 2", async () => (await runtime()).startsWith("containerd://2."));
   await root.must("kubectl exec deployment/trivet-demo -- true");
   assert.equal(await root.must(printContainers), containers);
+  assert.match(await root.must("trivet ctr --version"), / v?2\./);
+  await root.must("trivet images export-local >all.tar && trivet images import all.tar");
   await root.must("kubectl delete pods --all && trivet demo && trivet check");
 });
 

@@ -4,9 +4,9 @@ import { openArchive } from "#ops/images/archive-input.ts";
 import {
   nodeCtr,
   exportArchive,
+  exportToStdoutArguments,
   importArchive,
   listImages,
-  namesToExport,
   removeImages,
   shareLocalImages,
 } from "#ops/images/images.ts";
@@ -47,7 +47,7 @@ export function imageCommands(context: CommandContext) {
     async exportLocal(file: string, names: string[], { dataDir }: Flags): Promise<void> {
       if (file !== "-") return exportArchive(dataDir, file, names);
       if (process.stdout.isTTY) throw new Error("specify a file, or redirect standard output");
-      await runCtr(dataDir, ["images", "export", "-", ...(await namesToExport(dataDir, names))]);
+      await runCtr(dataDir, await exportToStdoutArguments(dataDir, names));
     },
 
     async list({ dataDir }: Flags): Promise<void> {

@@ -9,7 +9,7 @@ import {
 } from "#node/kubelet/images/images.ts";
 import { findCtr } from "#node/kubelet/containerd/choice.ts";
 import { snapshotterOf } from "#node/kubelet/containerd/snapshotter.ts";
-import { removeName } from "#node/kubelet/images/ctr.ts";
+import { imagesCommand, removeName } from "#node/kubelet/images/ctr.ts";
 import { fullImageName } from "#node/kubelet/plan/image-policy.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { errorMessage } from "#lib/base/errors.ts";
@@ -58,8 +58,14 @@ export async function exportArchive(dataDir: string, file: string, names: string
   }
 }
 
+/** Returns the arguments with which the node's ctr writes the archive to standard output. */
+export async function exportToStdoutArguments(dataDir: string, names: string[]): Promise<string[]> {
+  const command = await imagesCommand(requireContainerdSocket(dataDir), "export");
+  return [...command, "-", ...(await namesToExport(dataDir, names))];
+}
+
 /** Returns the qualified names of these images or, by default, of all tagged images that are not built in. */
-export async function namesToExport(dataDir: string, names: string[]): Promise<string[]> {
+async function namesToExport(dataDir: string, names: string[]): Promise<string[]> {
   const socket = requireContainerdSocket(dataDir);
   if (names.length > 0) return (await Promise.all(names.map((name) => resolveNames(socket, name)))).flat();
   return (await listImages(dataDir)).flatMap(({ name }) =>

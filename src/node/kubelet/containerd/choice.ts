@@ -78,10 +78,15 @@ export async function recordChoice(dir: string, { source, version }: Installatio
   await writeFileAtomic(join(dir, recordName), text);
 }
 
-/** Returns the `ctr` that belongs to the node's containerd. Version 2 uses services that 1.6 lacks. */
+/** Returns the `ctr` that belongs to the running containerd. Version 2 uses services that 1.6 lacks. */
 export async function findCtr(dir: string): Promise<string> {
   const usesHost = (await readRecord(dir))?.startsWith("host");
-  return (usesHost && findExecutableIn(hostDirectories(), "ctr")) || "ctr";
+  return findExecutableIn(usesHost ? hostDirectories() : [ownProgramsDir(dir)], "ctr") ?? "ctr";
+}
+
+/** Holds the programs that stay with the running containerd while an upgrade replaces its release. */
+export function ownProgramsDir(dir: string): string {
+  return join(dir, "bin");
 }
 
 /** Returns the host's installation first. */

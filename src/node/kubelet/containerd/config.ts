@@ -15,7 +15,7 @@ import {
 } from "#lib/host/paths.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import { parserWrapper } from "./apparmor.ts";
-import { chooseContainerd, shimName } from "./choice.ts";
+import { chooseContainerd, ownProgramsDir, shimName } from "./choice.ts";
 import type { ContainerdChoice } from "./choice.ts";
 import { readDropIns } from "./drop-ins.ts";
 import type { DropIn } from "./drop-ins.ts";
@@ -57,10 +57,10 @@ export interface ContainerdSetup {
   /** Scripts to write before the start, by path. */
   scripts: Record<string, string>;
   /**
-   * The shim to copy before the start, if an upgrade can replace it under the running daemon. containerd 1.6 cannot start
-   * pods with the shim of version 2.
+   * The shim and ctr, to copy before the start if an upgrade can replace them under the running daemon. containerd 1.6
+   * works with neither of version 2.
    */
-  shim: { from: string | undefined; to: string };
+  companions: { from: string | undefined; to: string }[];
   /** Does not include the drop-ins. */
   config: string;
   dropIns: DropIn[];
@@ -84,13 +84,13 @@ export async function containerdSetup(
       : undefined;
   const program = settings.containerdPath ?? choice!.program;
   const parser = findExecutable("apparmor_parser");
-  const wrappers = join(settings.dir, "bin");
+  const wrappers = ownProgramsDir(settings.dir);
   const scripts = parser === undefined ? {} : { [join(wrappers, "apparmor_parser")]: parserWrapper(parser) };
   const followsRelease = choice?.source === "archive" && Boolean(process.env["TRIVET_RELEASE_LINK"]);
-  const shim = {
-    from: followsRelease ? join(dirname(program), shimName) : undefined,
-    to: join(wrappers, shimName),
-  };
+  const companions = [shimName, "ctr"].map((name) => ({
+    from: followsRelease ? join(dirname(program), name) : undefined,
+    to: join(wrappers, name),
+  }));
   const path = variables["PATH"] ?? (choice?.searchPath ?? executableDirectories()).join(":");
   const confinement = await readConfinement();
   const config = containerdConfig(settings, socket, {
@@ -105,13 +105,13 @@ export async function containerdSetup(
     settings.wrapper !== undefined,
     parser !== undefined && scripts,
     ...dropIns,
-    ...(followsRelease ? [shim.to] : []),
+    ...(followsRelease ? companions.map(({ to }) => to) : []),
   ];
   return {
     program,
     choice,
     scripts,
-    shim,
+    companions,
     config,
     dropIns,
     environment: {

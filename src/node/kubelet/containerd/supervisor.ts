@@ -226,7 +226,7 @@ class Supervisor implements Containerd {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 });
       await writeFile(path, text, { mode: 0o700 });
     }
-    await placeShim(setup.shim);
+    await Promise.all(setup.companions.map(placeCompanion));
     await writeFile(join(dir, "started-with"), digest, { mode: 0o600 });
     const log = openSync(join(dir, "containerd.log"), "a");
     const [command, ...args] = [...(wrapper?.() ?? []), program, "--config", join(dir, "config.toml")];
@@ -288,7 +288,7 @@ class Supervisor implements Containerd {
 }
 
 /** A hard link shares its memory and disk space with the release's file. */
-async function placeShim({ from, to }: ContainerdSetup["shim"]): Promise<void> {
+async function placeCompanion({ from, to }: ContainerdSetup["companions"][number]): Promise<void> {
   await rm(to, { force: true });
   if (from === undefined) return;
   await mkdir(dirname(to), { recursive: true, mode: 0o700 });

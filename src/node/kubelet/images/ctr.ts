@@ -1,14 +1,17 @@
 /** Runs `ctr` for operations that CRI does not offer, such as importing archives and resolving names to digests. */
+import { dirname } from "node:path";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
-import { ProcessError, execute, run } from "#lib/host/subprocess.ts";
+import { ProcessError, execute } from "#lib/host/subprocess.ts";
 import type { RunOptions } from "#lib/host/subprocess.ts";
+import { findCtr } from "../containerd/choice.ts";
 import type { Snapshotter } from "../containerd/snapshotter.ts";
 
 export type Bytes = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
 /** Returns stdout. Rejects with the last line of stderr, or with the input's error. */
 export async function ctr(socket: string, args: readonly string[], options?: RunOptions): Promise<string> {
-  const result = await execute("ctr", ["--address", socket, "--namespace", "k8s.io", ...args], options);
+  const program = await findCtr(dirname(socket));
+  const result = await execute(program, ["--address", socket, "--namespace", "k8s.io", ...args], options);
   if (result.exitCode === 0) return result.stdout;
   if (result.failure?.kind === "input") throw result.failure.error;
   const cause = new ProcessError("ctr", result);
@@ -16,12 +19,9 @@ export async function ctr(socket: string, args: readonly string[], options?: Run
   throw lastLine && !result.failure ? new Error(lastLine.replace(/^ctr: /, ""), { cause }) : cause;
 }
 
-/**
- * From 2.0 on, these commands otherwise use the transfer service. containerd 1.6 lacks it, and it has other rules for
- * names and platforms.
- */
-export async function imagesCommand(name: "import" | "export" | "tag"): Promise<string[]> {
-  const help = await run("ctr", ["images", name, "--help"], { timeoutMs: 60_000 });
+/** From 2.0 on, these commands otherwise use the transfer service, which has other rules for names and platforms. */
+export async function imagesCommand(socket: string, name: "import" | "export" | "tag"): Promise<string[]> {
+  const help = await ctr(socket, ["images", name, "--help"], { timeoutMs: 60_000 });
   return ["images", name, ...(help.includes("--local") ? ["--local"] : [])];
 }
 
@@ -32,7 +32,7 @@ export async function unpackTar(
   snapshotter: Snapshotter = "overlayfs",
   signal?: AbortSignal,
 ): Promise<void> {
-  await ctr(socket, [...(await imagesCommand("import")), "--all-platforms", "-"], {
+  await ctr(socket, [...(await imagesCommand(socket, "import")), "--all-platforms", "-"], {
     input: tar,
     env: { CONTAINERD_SNAPSHOTTER: snapshotter },
     signal,
@@ -87,7 +87,7 @@ export async function removeName(socket: string, name: string): Promise<void> {
 }
 
 export async function copyName(socket: string, from: string, to: string): Promise<void> {
-  await ctr(socket, [...(await imagesCommand("tag")), "--force", from, to]);
+  await ctr(socket, [...(await imagesCommand(socket, "tag")), "--force", from, to]);
 }
 
 export async function removeBlob(socket: string, digest: string): Promise<void> {

@@ -91,7 +91,7 @@ export async function importArchive(
 
 /** Writes the images into an archive (OCI layout with docker's manifest) at the path. */
 export async function exportImages(socket: string, path: string, names: readonly string[]): Promise<void> {
-  await ctr(socket, [...(await imagesCommand("export")), path, ...names], { timeoutMs: Infinity });
+  await ctr(socket, [...(await imagesCommand(socket, "export")), path, ...names], { timeoutMs: Infinity });
 }
 
 export interface ListedImage {
