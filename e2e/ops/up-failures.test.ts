@@ -158,6 +158,29 @@ test("up reports a corrupt data directory, and never replaces its keys", options
   assert.equal(repaired.code, 0, repaired.stderr);
 });
 
+test("restore --keys-only repairs the keys of a stopped node, and keeps later writes", options, async () => {
+  const backup = `${scratch}/keys.backup`;
+  const kubectl = (...args: string[]) =>
+    must("nsenter", [
+      `--net=/run/netns/${namespace}`,
+      "kubectl",
+      `--kubeconfig=${dataDir}/kubeconfig`,
+      ...args,
+    ]);
+  assert.equal((await trivet("backup", backup)).code, 0);
+  await kubectl("create", "secret", "generic", "later", "--from-literal=key=value");
+  assertFails(await trivet("restore", backup, "--keys-only", "--dry-run"), 1, /the node is running/);
+
+  assert.equal((await trivet("stop")).code, 0);
+  rmSync(`${dataDir}/pki/ca.key`);
+  assert.match((await trivet("restore", backup, "--keys-only", "--dry-run")).stdout, /nothing was changed/);
+  assertFails(await trivet("restore", backup, "--keys-only"), 1, /confirm with "--yes"/);
+  assert.equal(existsSync(`${dataDir}/pki/ca.key`), false);
+  const restored = await trivet("restore", backup, "--keys-only", "--yes");
+  assert.equal(restored.code, 0, restored.stderr);
+  assert.equal(await kubectl("get", "secret", "later", "-o", "jsonpath={.data.key}"), btoa("value"));
+});
+
 test("reset leaves nothing", options, async () => {
   const outcome = await trivet("reset", "--yes");
   assert.equal(outcome.code, 0, outcome.stderr);

@@ -13,6 +13,7 @@ import { tryReadIdentity, restoreCluster, restoredNode, restoreKeysOnly } from "
 import { reviewBackup } from "#ops/recovery/review-backup.ts";
 import { describeVolumeVerification } from "#storage/replication/admin/after-recovery.ts";
 import { requireLinux, requireRoot } from "#ops/service/preflight.ts";
+import { isStarted } from "#ops/service/process-control.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { findManifest } from "#storage/backup/manifest-files.ts";
 import type { CommandContext } from "../shared/context.ts";
@@ -96,7 +97,11 @@ async function restoreCommand(
 async function keysCommand(context: CommandContext, input: BackupInput, flags: RestoreFlags): Promise<void> {
   if (tryReadIdentity(flags.dataDir)?.role !== "control-plane")
     throw new Error(`cannot restore keys: there is no control-plane node in ${flags.dataDir}`);
-  if (flags.dryRun) return;
+  if (isStarted(flags.dataDir))
+    throw new Error(
+      'the node is running, so its keys are readable: to restore them anyway, run "trivet stop" first',
+    );
+  if (flags.dryRun) return context.print("\nnothing was changed (--dry-run)");
   requireRoot("restore");
   if (!flags.yes)
     throw new Error(`this replaces the node's keys with those from the backup: confirm with "--yes"`);

@@ -101,16 +101,12 @@ export async function restoreCluster(
   }
 }
 
-/** Repairs a node whose keys are corrupt but whose datastore is intact. */
+/** Repairs a stopped node whose keys are corrupt but whose datastore is intact. */
 export async function restoreKeysOnly(
   context: OperationContext,
   input: BackupInput,
   options: RestoreOptions,
 ): Promise<void> {
-  if (isStarted(options.dataDir))
-    throw new Error(
-      'the node is running, so its keys are readable: to restore them anyway, run "trivet stop" first',
-    );
   await checkApiServerFiles({ ...readNodeSettings(options.dataDir), ...encryptionSettings(options) });
   await context.progress.step("restoring keys", async () => {
     const oldDataDir = await restoreKeys(options.dataDir, input.read(), Date.now(), dataKeyRestorer(options));
