@@ -67,7 +67,7 @@ function problemOf(entry: VolumeEntry): Problem | [] {
         cause: `${data} was on node ${node}, but ${reason}.`,
         nextStep:
           object.kind === "PersistentVolume" && reference?.owner
-            ? `Rejoin the node with its volumes, or run "trivet backups restore-volumes latest --pvc ${reference.owner}". Delete the PVC and this object only if no backup has the data.`
+            ? `Rejoin the node with its volumes, or run "trivet backups restore-volumes NAME --pvc ${reference.owner}" with a backup from before the loss. Delete the PVC and this object only if no backup has the data.`
             : "Rejoin the node with its volumes. If the data is lost, delete this object and any VolumeSnapshot of it.",
       };
     case "unreadable":
