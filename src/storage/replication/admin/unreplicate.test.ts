@@ -65,7 +65,7 @@ test("a stale copy on a node without DRBD becomes local only after a forced prom
   await assertLocalOn("n2");
   cluster.node("n2").volumes.clear();
   const advice = (await readVolumeProblems(client, client)).map(({ nextStep }) => nextStep);
-  assert.match(advice.join(), /volumes remove n1.*restore-volumes latest --pvc default\/data/);
+  assert.match(advice.join(), /volumes remove n1.*restore-volumes NAME --pvc default\/data/);
 });
 
 test("a conversion is repeated after the restore of an older datastore", async (t) => {
