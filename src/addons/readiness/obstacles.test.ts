@@ -66,6 +66,15 @@ test("fencing works only on the nodes that status counts as ready for it", async
   ]);
 });
 
+test("no add-on waits for a node that runs 0.1.0", async () => {
+  const old = node("old");
+  old.metadata.annotations = {};
+  old.status!.nodeInfo!.kubeletVersion = "v1.32.13+trivet.0.1.0";
+  const cluster = { nodes: [node("n1", { status: "True" }), old], pods: [] };
+  for (const name of ["fencing", "ingress"])
+    assert.deepEqual(await watchAddon(name, cluster).poll(), [], name);
+});
+
 test("replicated storage names the nodes whose volumes cannot fail over", async () => {
   const nodes = [node("n1", { status: "False", reason: "NoWatchdog", message: "no watchdog" })];
   const [first = ""] = await watchAddon("replicated-storage", { nodes, pods: [] }).poll();

@@ -1,5 +1,6 @@
 /** Runs the readiness checks of enabled add-ons. */
 import type { Client } from "#kube/client/types.ts";
+import { parseKubeletVersion } from "#lib/base/version.ts";
 import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
@@ -29,7 +30,7 @@ export function createObstacleFinder(
     const { items } = await client.list<Node>({ group: "", version: "v1", plural: "nodes" });
     const cluster: Cluster = {
       client,
-      nodes: items.filter(isReadyTrivetNode),
+      nodes: items.filter((node) => isReadyTrivetNode(node) && !predatesNodeAddons(node)),
       isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
     };
     const obstacles: Obstacle[] = [];
@@ -40,4 +41,9 @@ export function createObstacleFinder(
     }
     return obstacles;
   };
+}
+
+/** 0.1.0 has neither a watchdog nor an ingress proxy, so a check would wait for it in vain. */
+function predatesNodeAddons({ status }: Node): boolean {
+  return parseKubeletVersion(status?.nodeInfo?.kubeletVersion)?.version === "0.1.0";
 }
