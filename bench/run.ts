@@ -1,15 +1,19 @@
 /**
  * `npm run bench` runs the default benchmarks in sequence, or the named ones (`npm run bench -- store api`). Each
  * prints its own table. `--quick`, `--seconds N` and `--rounds N` are passed to all of them; `--lab` applies to `api`.
+ * `--runs N` repeats each benchmark, and then prints the medians of its tables.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
  * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
  * `sizing` and `soak`, which takes two hours.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
-import { cpus, release } from "node:os";
+import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
+import { cpus, release, tmpdir } from "node:os";
 import { parseArgs } from "node:util";
 import { interruptedExitCode, runOnTestHost } from "../scripts/test-host.ts";
+import { medianTables } from "./runs.ts";
+import { printTable, tablesVariable } from "./table.ts";
+import type { Table } from "./table.ts";
 
 /** The flags with which the launcher starts a node. The compile cache is warm after the first run. */
 const flags = [
@@ -104,6 +108,7 @@ const { values, positionals } = parseArgs({
     lab: { type: "boolean" },
     seconds: { type: "string" },
     rounds: { type: "string" },
+    runs: { type: "string" },
     bytes: { type: "string" },
     worker: { type: "boolean" },
     parts: { type: "string" },
@@ -111,14 +116,15 @@ const { values, positionals } = parseArgs({
     crds: { type: "string" },
   },
 });
-const forwardedFlags = Object.entries(values).map(([name, value]) =>
+const { runs = "1", ...forwarded } = values;
+const forwardedFlags = Object.entries(forwarded).map(([name, value]) =>
   value === true ? `--${name}` : `--${name}=${String(value)}`,
 );
 const selected = positionals.flatMap((name) => aliases.get(name) ?? [name]);
 const unknown = selected.filter((each) => !all.includes(each));
 if (unknown.length > 0)
   exitWithError(`unknown benchmark ${unknown.join(", ")}; available: ${all.join(", ")}`);
-for (const name of ["seconds", "rounds", "bytes"] as const)
+for (const name of ["seconds", "rounds", "runs", "bytes"] as const)
   if (!(Number(values[name] ?? 1) > 0))
     exitWithError(`--${name} must be a number greater than 0, got "${values[name]}"`);
 
@@ -128,9 +134,27 @@ console.log(
 for (const name of selected.length > 0 ? selected : defaults) {
   const file = new URL(`./${name}.ts`, import.meta.url).pathname;
   if (!existsSync(file)) throw new Error(`${file} is missing`);
-  const status = await run(name, [...flags, file, ...forwardedFlags]);
+  const status = await runRepeatedly(name, [...flags, file, ...forwardedFlags]);
   if (status !== 0) process.exitCode = 1;
   if (status === interruptedExitCode) break;
+}
+
+async function runRepeatedly(name: string, args: string[]): Promise<number | null> {
+  using dir = mkdtempDisposableSync(`${tmpdir()}/trivet-bench-`);
+  const file = `${dir.path}/tables.jsonl`;
+  const results: Table[][] = [];
+  while (results.length < Number(runs)) {
+    writeFileSync(file, "");
+    process.env[tablesVariable] = file;
+    const status = await run(name, args);
+    if (status !== 0) return status;
+    const lines = readFileSync(file, "utf8").split("\n").filter(Boolean);
+    results.push(lines.map((line) => JSON.parse(line) as Table));
+  }
+  delete process.env[tablesVariable];
+  if (results.length > 1)
+    for (const { title, header, rows } of medianTables(results)) printTable(title, header, rows);
+  return 0;
 }
 
 async function run(name: string, args: string[]): Promise<number | null> {

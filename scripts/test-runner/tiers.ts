@@ -39,7 +39,7 @@ export function groupsOf(tier: Tier): Map<string, string[]> {
     Map.groupBy(files, (file) => file.replace(/^(src|e2e)\//, "").split("/")[0]!);
   switch (tier) {
     case "unit":
-      return byFolder(find("{src,scripts}/**/*.test.ts").filter((file) => !isSimulation(file)));
+      return byFolder(find("{src,scripts,bench}/**/*.test.ts").filter((file) => !isSimulation(file)));
     case "smoke":
       return byFolder(endToEnd.filter(isSmoke));
     case "e2e":
