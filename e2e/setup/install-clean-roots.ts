@@ -6,6 +6,7 @@ import { existsSync } from "node:fs";
 import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
 import { dockerCompose } from "../../scripts/test-programs/clients.ts";
+import { buildEarlierPackages } from "../install/packages/earlier-packages.ts";
 import { arm64Glibc, installedSystem, systems } from "../install/packages/systems.ts";
 
 if (process.getuid?.() !== 0) {
@@ -28,6 +29,7 @@ for (const system of systems) {
   console.log(`preparing the root file system for ${system} ...`);
   await installedSystem(system);
 }
+await buildEarlierPackages();
 execFileSync(
   process.execPath,
   [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch", "--kind=image"],

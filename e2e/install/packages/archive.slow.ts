@@ -8,13 +8,12 @@ import { basename, join } from "node:path";
 import { test } from "node:test";
 import { version } from "#lib/base/version.ts";
 import { cniPlugins } from "#lib/host/paths.ts";
-import { demoImage } from "#ops/setup/demo.ts";
 import { sha256OfFile } from "#release/download.ts";
 import { must, root as checkout, run, waitFor } from "../../harness/harness.ts";
 import { buildTestPackage, nextVersion } from "./test-package.ts";
 import { bootCleanRoots } from "./clean-root.ts";
 import type { CleanRoot } from "./clean-root.ts";
-import { testLifecycle, upgrade } from "./lifecycle.ts";
+import { testLifecycle } from "./lifecycle.ts";
 import { arm64Glibc, systems } from "./systems.ts";
 
 async function installCommands(root: CleanRoot): Promise<string> {
@@ -47,29 +46,6 @@ test("two machines with nothing but the archive form a cluster, with a registry"
   await waitFor("the demo through the second node's ingress", async () =>
     (await second.must(httpGet)).includes("200 OK"),
   );
-});
-
-test("a node whose archive had containerd 1.6 moves to version 2 without restarting containers", async (t) => {
-  const [root] = await bootCleanRoots(t, "debian-12");
-  const runtime = () => root.must("kubectl get nodes -o jsonpath='{..containerRuntimeVersion}'");
-  const printContainers = "kubectl get pods -o jsonpath='{..containerID}'";
-  await root.must(`${await installCommands(root)}
-    for name in containerd runc; do dpkg-deb --extract /srv/packages/$name.deb debian; done
-    cp debian/usr/bin/{containerd,containerd-shim-runc-v2,ctr} debian/usr/sbin/runc /opt/trivet/runtime/bin
-    trivet up && trivet demo`);
-  await upgrade(root, await root.copy(await buildTestPackage("archive", { version: nextVersion })));
-  assert.match(await runtime(), /^containerd:\/\/1\.6/);
-  await root.must(`trivet images export demo.tar ${demoImage} && trivet images import demo.tar`);
-  assert.match(await root.must("trivet ctr --version"), / 1\.6/);
-  await root.must("trivet images export-local >all.tar && trivet images import all.tar");
-  const containers = await root.must(printContainers);
-  await root.must("trivet restart");
-  await waitFor("containerd 2", async () => (await runtime()).startsWith("containerd://2."));
-  await root.must("kubectl exec deployment/trivet-demo -- true");
-  assert.equal(await root.must(printContainers), containers);
-  assert.match(await root.must("trivet ctr --version"), / v?2\./);
-  await root.must("trivet images export-local >all.tar && trivet images import all.tar");
-  await root.must("kubectl delete pods --all && trivet demo && trivet check");
 });
 
 test("another build of the archive, with another umask, has the same bytes", async () => {

@@ -64,7 +64,7 @@ async function awaitHostPort(root: Shell, address: string): Promise<void> {
 }
 
 /** Upgrades a node that runs the demo, and checks that its containers keep running. */
-export async function upgrade(root: Shell, file: string): Promise<void> {
+export async function upgrade(root: Shell, file: string, version = nextVersion): Promise<void> {
   // Use exec, which also verifies that the old shims can still find runc.
   const startTimes = `for pod in $(trivet kubectl get pods -l app=trivet-demo -o name); do
     trivet kubectl exec $pod -- cut -d ' ' -f 22 /proc/1/stat
@@ -74,7 +74,7 @@ export async function upgrade(root: Shell, file: string): Promise<void> {
   await root.must(`trivet upgrade ${file}`);
   // Check both the node's release and the installed one.
   for (const command of ["/var/lib/trivet/release/trivet", "TRIVET_DATA_DIR=/none trivet"])
-    assert.ok((await root.must(`${command} version`)).includes(nextVersion), command);
+    assert.ok((await root.must(`${command} version`)).includes(version), command);
   assert.equal(await root.must(startTimes), before);
   assert.match(
     await root.must("trivet kubectl delete pods -l app=trivet-demo && trivet demo"),
