@@ -4,8 +4,8 @@ import { hostPackages } from "#lib/host/programs.ts";
 import { bootCleanRoots } from "../packages/clean-root.ts";
 import { checkDebAsUser } from "./platform-check.ts";
 
-/** The oldest supported versions of these packages are between those of Debian 11 and 12. */
-const unavailable = new Set(["libc-bin", "nftables"]);
+/** The oldest supported glibc and nftables are between those of Debian 11 and 12. The .deb brings containerd and runc. */
+const unavailable = new Set(["libc-bin", "nftables", "containerd", "runc"]);
 
 test("the .deb passes the platform check with the oldest supported programs", async (t) => {
   const [root] = await bootCleanRoots(t, "oldest");
