@@ -54,7 +54,12 @@ const endToEnd: Runner = {
   lanes: isRoot ? Math.min(3, availableParallelism() + 1) : 1,
   run: isRoot ? runOnTestHosts : runLocally,
 };
-const scenarios: Runner = { ...endToEnd, flags: ["--test-concurrency=1", "--test-timeout=7200000"] };
+/** These clusters have up to eight nodes, so each needs a core of its own. */
+const scenarios: Runner = {
+  ...endToEnd,
+  flags: ["--test-concurrency=1", "--test-timeout=7200000"],
+  lanes: Math.min(endToEnd.lanes, availableParallelism()),
+};
 const soak: Runner = { ...scenarios, lanes: 1 };
 /** The guests are isolated already, and building them needs the network. */
 const machines: Runner = { flags: ["--test-concurrency=2"], lanes: 1, run: runLocally };

@@ -87,7 +87,9 @@ test("kubernetes-mixin queries return data, and no alert fires", { skip }, async
   );
   t.diagnostic(`${rules.length} rules, ${empty.length} queries`);
   await waitFor("data for every query", async () => {
-    await kubectl.ok(["create", "-f", "-"], JSON.stringify(shortPod));
+    // More pods would only delay the workload on a slow machine.
+    if (empty.some((each) => each.includes("scheduler")))
+      await kubectl.ok(["create", "-f", "-"], JSON.stringify(shortPod));
     const results = await Promise.all(empty.map((each) => prometheus.query(each)));
     empty = empty.filter((_, index) => results[index]!.length === 0);
     return empty.length === 0;
