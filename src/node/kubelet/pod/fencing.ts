@@ -1,9 +1,13 @@
 /** Applies fencing to pods: decides whether a pod may start, and stops a pod before its fencing deadline. */
+import { resolvesWithin } from "#lib/async/wait.ts";
 import type { AgentContext } from "../context.ts";
 import { isRunning } from "../plan/runtime-view.ts";
 import { gracePeriodSeconds } from "../plan/termination.ts";
 import type { Pod } from "../types.ts";
 import { stopPod } from "./stopper.ts";
+
+/** Fencing does not require the unmount, and a CSI driver may have stopped already. */
+const unmountTimeoutMs = 3000;
 
 /** Also denies the start while a force-deleted pod with the same name is still stopping on this node. */
 export function mayStart({ cache, fencing }: AgentContext, pod: Pod): boolean {
@@ -18,9 +22,10 @@ export function mayStart({ cache, fencing }: AgentContext, pod: Pod): boolean {
 export async function stopWithin(context: AgentContext, pod: Pod, limitSeconds: number): Promise<void> {
   const view = context.cache.view(pod.metadata.uid ?? "");
   await stopPod(context, pod, view, Math.min(gracePeriodSeconds(pod), limitSeconds));
-  // Unmounting before the volume is force-detached avoids data loss. It is not awaited: it can be slow, and fencing
-  // does not require it.
-  context.volumes.release(pod.metadata.uid ?? "", "attached").catch((error: unknown) => {
+  // Unmounting before the volume is force-detached avoids data loss. A kubelet that is stopping cancels the unmount
+  // once this function returns.
+  const unmounted = context.volumes.release(pod.metadata.uid ?? "", "attached").catch((error: unknown) => {
     context.logger.warn("failed to unmount the volumes of a fenced pod", { error: String(error) });
   });
+  await resolvesWithin(unmounted, unmountTimeoutMs, context.clock);
 }
