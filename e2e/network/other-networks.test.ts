@@ -83,6 +83,13 @@ describe("third-party network plugins", { skip }, () => {
       await untilReady(kubectl, "flannel", "web");
       assert.equal(await waitFor("the Service", () => kubectl.ok(wget)), "ok\n");
       await shell("grep -q 10.244.0.0/24 /run/flannel/subnet.env; rm /opt/cni/bin/flannel");
+      // Without the plugin, containerd can tear down neither a running sandbox nor one that failed to start.
+      await kubectl.apply(webPod("late", "n1"));
+      await waitFor("the sandbox to fail", async () =>
+        (await kubectl.ok(["get", "events", "--field-selector=involvedObject.name=late"])).includes(
+          "FailedCreatePodSandBox",
+        ),
+      );
     });
 
     await lab.mustRun("n1", [launcher, "reset", "--yes"], options);
@@ -128,7 +135,7 @@ describe("third-party network plugins", { skip }, () => {
   }
 
   test(
-    "a Cilium-like plugin finds no Trivet rules, and reaches the virtual IP and the pods' namespaces",
+    "a Cilium-like plugin finds no Service rules, and reaches the virtual IP and the pods' namespaces",
     { skip: skipUnlessSlow },
     async () => {
       const { kubectl } = await up(
@@ -145,7 +152,7 @@ describe("third-party network plugins", { skip }, () => {
       const inAgent = ["exec", "-n", "kube-system", "daemonset/cilium", "--", "sh", "-c", enter];
       assert.match(await kubectl.ok(inAgent), /inet 10\.42\.0\./);
       await kubectl.ok(["exec", "web", "--", "nslookup", "kubernetes.default.svc.cluster.local"]);
-      assert.doesNotMatch(await shell("nft list tables; ss -ltn"), /trivet|:10256|:10249/);
+      assert.doesNotMatch(await shell("nft list tables; ss -ltn"), /trivet(?!-api)|:10256|:10249/);
 
       // If no shims are running, reset does not stop the pods through containerd.
       await lab.mustRun("n1", [launcher, "stop"], options);

@@ -19,7 +19,6 @@ import { AgentPaths, hostKubeletDir } from "#node/kubelet/paths.ts";
 import { stopSandboxes } from "#node/kubelet/shutdown/without-agent.ts";
 import { PodDirectories } from "#node/kubelet/volumes/pod-directories.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
-import { readIfExists } from "#lib/host/files.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
 import { removeWithMounts, unmountInside } from "#node/volumes/mounts.ts";
 import { detachVolumes } from "#node/volumes/cleanup.ts";
@@ -29,6 +28,7 @@ import { createLogger } from "#lib/host/logger.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { disarmFencing } from "./disarm-fencing.ts";
+import { networksOfBundles, networksOfSandboxes } from "./pod-networks.ts";
 
 type Report = (detail: string) => void;
 
@@ -69,16 +69,19 @@ async function stopAndUnmount(
   await runBestEffort("stopping the ingress proxy", report, () => addons.stopProxy(paths.ingress));
   // A process that writes to a frozen file system survives SIGKILL.
   await runBestEffort("thawing volumes", report, () => addons.thawVolumes(dataDir));
-  // containerd leaks a network namespace if its CNI plugin fails, for example because the plugin needs the API server.
-  const networks = bundlesOf(paths).flatMap((bundle) => sharedNetworkOf(bundle) ?? []);
+  const networks = networksOfBundles(bundlesOf(paths));
   if (findShims(paths.containerdSocket).length > 0)
     await stopThroughCri(paths, mode === "graceful", report).catch((error: unknown) =>
       report(`failed to stop pods gracefully, killing them: ${errorMessage(error)}`),
     );
+  if (findDaemon(paths.containerd) !== undefined)
+    await runBestEffort("listing the pods' networks", report, async () => {
+      networks.push(...(await networksOfSandboxes(paths.containerdSocket)));
+    });
   await stopDaemon(paths.containerd);
   await killContainers(paths, report);
   await killShims(paths.containerdSocket);
-  for (const path of networks)
+  for (const path of new Set(networks))
     await runBestEffort("removing a pod's network", report, () => removeWithMounts(path));
   await runBestEffort("stopping shared volumes", report, () => addons.stopSharedVolumes(dataDir));
   await runBestEffort("releasing containerd's paths", report, () =>
@@ -123,10 +126,4 @@ async function killContainers(paths: NodePaths, report: Report): Promise<void> {
 function bundlesOf({ containerd }: NodePaths): string[] {
   const directory = bundlesIn(containerd, "state");
   return existsSync(directory) ? readdirSync(directory).map((id) => join(directory, id)) : [];
-}
-
-/** Returns the sandbox's network namespace if it is in the shared /run/netns. */
-function sharedNetworkOf(bundle: string): string | undefined {
-  const specification = readIfExists(join(bundle, "config.json")) ?? "";
-  return /"type":"network","path":"(?:\/var)?(\/run\/netns\/cni-[\w-]+)"/.exec(specification)?.[1];
 }

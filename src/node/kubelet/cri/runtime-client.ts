@@ -114,6 +114,14 @@ export class RuntimeClient {
     return response?.status;
   }
 
+  /** Returns containerd's verbose status, as JSON whose layout depends on containerd's version. */
+  async sandboxInfo(podSandboxId: string): Promise<string | undefined> {
+    const response = await ignoreNotFound(
+      this.#call<{ info: { info?: string } }>(runtime, "PodSandboxStatus", { podSandboxId, verbose: true }),
+    );
+    return response?.info.info;
+  }
+
   async listSandboxes(labels: Record<string, string> = {}): Promise<Sandbox[]> {
     const response = await this.#call<{ items: Sandbox[] }>(runtime, "ListPodSandbox", {
       filter: { labelSelector: labels },

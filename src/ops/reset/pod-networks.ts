@@ -1,0 +1,33 @@
+/**
+ * Finds the node's network namespaces in /run/netns, which other software shares. containerd leaks a namespace if its
+ * CNI plugin fails, for example because the plugin needs the API server or has been uninstalled.
+ */
+import { join } from "node:path";
+import { unlessAborted } from "#lib/async/unless-aborted.ts";
+import { readIfExists } from "#lib/host/files.ts";
+import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
+
+const listTimeoutMs = 5000;
+/** Matches a runtime specification, or containerd 2's metadata of a sandbox that has never started. */
+const networkPattern = /(?:"type":"network","path"|\},"NetNSPath"):"(?:\/var)?(\/run\/netns\/cni-[\w-]+)"/;
+
+/** Works without containerd, but a sandbox loses its bundle when it stops. */
+export function networksOfBundles(bundles: readonly string[]): string[] {
+  return bundles.flatMap((bundle) => networkIn(readIfExists(join(bundle, "config.json"))));
+}
+
+export async function networksOfSandboxes(socket: string): Promise<string[]> {
+  const runtime = new RuntimeClient(socket);
+  try {
+    const infos = runtime
+      .listSandboxes()
+      .then((all) => Promise.all(all.map(({ id }) => runtime.sandboxInfo(id))));
+    return (await unlessAborted(infos, AbortSignal.timeout(listTimeoutMs))).flatMap(networkIn);
+  } finally {
+    runtime.close();
+  }
+}
+
+function networkIn(json = ""): string[] {
+  return networkPattern.exec(json)?.slice(1) ?? [];
+}
