@@ -99,17 +99,13 @@ async function main(name: string | undefined, args: string[]): Promise<number> {
 
 function install(tier: Tier, files: readonly string[]): boolean {
   const commands: string[][] = [];
+  const setUp = (script: string, ...args: string[]): void =>
+    void commands.push([process.execPath, `${import.meta.dirname}/../e2e/setup/${script}`, ...args]);
   const platforms = files.filter((file) => /platforms\/[^/]*\.slow\.ts$/.test(file));
-  if (platforms.length < files.length)
-    commands.push([process.execPath, `${import.meta.dirname}/../e2e/setup/install-test-packages.ts`, tier]);
-  if (platforms.length > 0)
-    commands.push([
-      process.execPath,
-      `${import.meta.dirname}/../e2e/setup/install-platforms.ts`,
-      ...platforms,
-    ]);
-  if (files.some((file) => /packages\/.*\.slow\.ts$/.test(file)))
-    commands.push([process.execPath, `${import.meta.dirname}/../e2e/setup/install-clean-roots.ts`]);
+  const packages = files.filter((file) => /packages\/.*\.slow\.ts$/.test(file));
+  if (platforms.length < files.length) setUp("install-test-packages.ts", tier);
+  if (platforms.length > 0) setUp("install-platforms.ts", ...platforms);
+  if (packages.length > 0) setUp("install-clean-roots.ts", ...packages);
   return runLocally(commands) === 0;
 }
 

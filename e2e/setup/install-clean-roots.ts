@@ -1,5 +1,7 @@
 /**
  * Installs the prerequisites of `npm run test:slow packages` and `npm run bench -- install`, which run without network.
+ *
+ *   node e2e/setup/install-clean-roots.ts [FILE ...]
  */
 import { execFileSync } from "node:child_process";
 import { existsSync } from "node:fs";
@@ -29,7 +31,8 @@ for (const system of systems) {
   console.log(`preparing the root file system for ${system} ...`);
   await installedSystem(system);
 }
-await buildEarlierPackages();
+// Debian eventually drops the packages that earlier releases pin, which must not block `scripts/release test`.
+if (process.argv.some((file) => file.endsWith("earlier-releases.slow.ts"))) await buildEarlierPackages();
 execFileSync(
   process.execPath,
   [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch", "--kind=image"],
