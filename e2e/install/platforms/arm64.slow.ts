@@ -1,21 +1,21 @@
 /** Imitates a Raspberry Pi 5: QEMU emulates its Cortex-A76, and the kernel has 16K pages. */
 import assert from "node:assert/strict";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { test } from "node:test";
-import { must } from "../../harness/harness.ts";
-import { installedSystem } from "../packages/systems.ts";
-import { buildTestPackage } from "../packages/test-package.ts";
+import { runOnArm64 } from "./arm64-guest.ts";
 import { checkScript } from "./platform-check.ts";
 
 test("the archive passes the platform check on arm64 with 16K pages", async (t) => {
-  const archive = await buildTestPackage("archive", { architecture: "arm64" });
-  const output = await must(
-    join(import.meta.dirname, "emulate-arm64"),
-    [await installedSystem("debian-13-arm64"), `./check ${basename(archive)}`, checkScript, archive],
-    { timeoutMs: 5_400_000 },
-  );
+  const output = await runOnArm64(checkScript, "archive");
   t.diagnostic(output);
   assert.match(output, /^architecture: arm64/m);
   assert.match(output, /^page size: 16384/m);
   assert.match(output, /enforced by a loop image/);
+});
+
+test("the container image runs a node on arm64", async (t) => {
+  const output = await runOnArm64(join(import.meta.dirname, "check-image"), "image");
+  t.diagnostic(output);
+  assert.match(output, /^architecture: arm64/m);
+  assert.match(output, /The demo is available/);
 });
