@@ -30,6 +30,7 @@ export async function assertMigrated(shop: Shop, target: Cluster): Promise<void>
   await assertLoadBalancer(shop, target);
   await assertNoSystemComponents(target);
   await assertManageable(shop, target);
+  if (shop.source.distribution.name === "k3s") await assertHelmChartIsInert(target);
 }
 
 /** Works while the source is stopped. Of the database, it compares the files that a running server does not change. */
@@ -113,6 +114,9 @@ export async function assertManageable(shop: Shop, { kubectl, address }: Cluster
     JSON.parse(await helm(kubectl, "get", "values", "-n", "shop", "banner", "-o", "json")),
     bannerValues,
   );
+}
+
+async function assertHelmChartIsInert({ kubectl }: Cluster): Promise<void> {
   const chart = JSON.stringify(manifest("helm.cattle.io/v1 HelmChart", "kube-system/banner"));
   const { code, stderr } = await kubectl.run(["apply", "-f", "-"], chart);
   assert.equal(code, 0, stderr);
