@@ -41,8 +41,10 @@ test("a node borrows systemd's watchdog, which resets it before its pod moves", 
       assert.notEqual((await ledger.waitForWrite()).address, primary.address);
       console.log(`with a borrowed watchdog, writes stopped for ${ledger.longestGapMs(startMs)} ms`);
 
-      // The node borrows the device again after its boot, and now has no pod to fence.
+      // The node borrows the device again after its boot, and has no pod to fence once it has removed the old one.
       await heal();
+      await cluster.waitUntilReady();
+      await volume.waitUntilHealthy();
       await waitForWatchdog(primary, /^other active 60$/);
       await primary.must("systemctl kill --kill-who=main --signal=KILL trivet");
       await waitForWatchdog(primary, /^other inactive/);
