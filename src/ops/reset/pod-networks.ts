@@ -19,10 +19,13 @@ export function networksOfBundles(bundles: readonly string[]): string[] {
 export async function networksOfSandboxes(socket: string): Promise<string[]> {
   const runtime = new RuntimeClient(socket);
   try {
-    const infos = runtime
-      .listSandboxes()
-      .then((all) => Promise.all(all.map(({ id }) => runtime.sandboxInfo(id))));
-    return (await unlessAborted(infos, AbortSignal.timeout(listTimeoutMs))).flatMap(networkIn);
+    const deadline = AbortSignal.timeout(listTimeoutMs);
+    const sandboxes = await unlessAborted(runtime.listSandboxes(), deadline);
+    // The status comes partly from the shim, so a broken sandbox can fail or hang.
+    const infos = await Promise.allSettled(
+      sandboxes.map(({ id }) => unlessAborted(runtime.sandboxInfo(id), deadline)),
+    );
+    return infos.flatMap((info) => (info.status === "fulfilled" ? networkIn(info.value) : []));
   } finally {
     runtime.close();
   }
