@@ -53,9 +53,10 @@ test("a step is retried while there is no leader, and waiting requests time out 
     ],
   });
   const started = startUp.done();
+  await clock.advance(10_000);
   const early = startUp.waitWithTimeout();
   const rejected = assert.rejects(early, /the API server is starting: no leader/);
-  await clock.advance(5_000);
+  await clock.advance(2_000);
   await rejected;
   assert.deepEqual(done, []);
   const late = startUp.waitWithTimeout();
@@ -64,6 +65,14 @@ test("a step is retried while there is no leader, and waiting requests time out 
   await Promise.all([started, late]);
   assert.deepEqual(done, ["first", "second"]);
   await startUp.waitWithTimeout();
+});
+
+test("a request is served if a restarted node needs several attempts to find the leader", async () => {
+  const clock = new ManualClock();
+  const step = () => (clock.monotonicMs() < 9_000 ? Promise.reject(noLeader()) : Promise.resolve());
+  const startUp = new StartUp({ clock, logger, steps: [step] });
+  await Promise.all([startUp.waitWithTimeout(), clock.advance(9_000)]);
+  assert.ok(startUp.isDone);
 });
 
 test("a request waits for a slow startup, but not for ever", async () => {

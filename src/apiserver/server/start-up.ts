@@ -10,12 +10,18 @@ const retryIntervalMs = 250;
 const blockedWaitMs = 2_000;
 /** The same for a startup that is only slow, as on a small or busy machine. */
 const slowWaitMs = 10_000;
+/**
+ * A failing step blocks the startup only after this time. Until then, the peers may just be slow to accept this node's
+ * connections. A running node's requests wait as long for a stalled leader.
+ */
+const graceMs = 10_000;
 
 export class StartUp {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #steps: readonly (() => Promise<void>)[];
   #run: Promise<void> | undefined;
+  #startedMs = Infinity;
   #isDone = false;
   /** True once startup has succeeded or failed. */
   #isSettled = false;
@@ -63,8 +69,9 @@ export class StartUp {
     const timeout = new AbortController();
     const deadlineMs = this.#clock.monotonicMs() + slowWaitMs;
     const check = (): void => {
-      if (this.#blockedBy !== undefined || this.#clock.monotonicMs() >= deadlineMs)
-        timeout.abort(this.#startingError());
+      const nowMs = this.#clock.monotonicMs();
+      const isBlocked = this.#blockedBy !== undefined && nowMs - this.#startedMs >= graceMs;
+      if (isBlocked || nowMs >= deadlineMs) timeout.abort(this.#startingError());
       else timer = this.#clock.setTimer(retryIntervalMs, check);
     };
     let timer = this.#clock.setTimer(blockedWaitMs, check);
@@ -82,6 +89,7 @@ export class StartUp {
   }
 
   async #runAll(): Promise<void> {
+    this.#startedMs = this.#clock.monotonicMs();
     try {
       for (const step of this.#steps) await this.#runStep(step);
       this.#isDone = true;
