@@ -4,6 +4,7 @@
  */
 import { join } from "node:path";
 import { unlessAborted } from "#lib/async/unless-aborted.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 
@@ -16,16 +17,22 @@ export function networksOfBundles(bundles: readonly string[]): string[] {
   return bundles.flatMap((bundle) => networkIn(readIfExists(join(bundle, "config.json"))));
 }
 
-export async function networksOfSandboxes(socket: string): Promise<string[]> {
+export async function networksOfSandboxes(
+  socket: string,
+  report: (detail: string) => void,
+): Promise<string[]> {
   const runtime = new RuntimeClient(socket);
   try {
     const deadline = AbortSignal.timeout(listTimeoutMs);
     const sandboxes = await unlessAborted(runtime.listSandboxes(), deadline);
     // The status comes partly from the shim, so a broken sandbox can fail or hang.
-    const infos = await Promise.allSettled(
-      sandboxes.map(({ id }) => unlessAborted(runtime.sandboxInfo(id), deadline)),
+    const networks = sandboxes.map(({ id, metadata: { namespace, name } }) =>
+      unlessAborted(runtime.sandboxInfo(id), deadline).then(networkIn, (error: unknown) => {
+        report(`the network of pod ${namespace}/${name} may remain in /run/netns: ${errorMessage(error)}`);
+        return [];
+      }),
     );
-    return infos.flatMap((info) => (info.status === "fulfilled" ? networkIn(info.value) : []));
+    return (await Promise.all(networks)).flat();
   } finally {
     runtime.close();
   }

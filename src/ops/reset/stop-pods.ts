@@ -76,7 +76,7 @@ async function stopAndUnmount(
     );
   if (findDaemon(paths.containerd) !== undefined)
     await runBestEffort("listing the pods' networks", report, async () => {
-      networks.push(...(await networksOfSandboxes(paths.containerdSocket)));
+      networks.push(...(await networksOfSandboxes(paths.containerdSocket, report)));
     });
   await stopDaemon(paths.containerd);
   await killContainers(paths, report);
