@@ -26,7 +26,9 @@ interface GinkgoSpec {
 }
 
 export function parseReport(json: string): Report {
-  const [report] = JSON.parse(json) as [GinkgoReport];
+  const [report] = JSON.parse(json) as GinkgoReport[];
+  if (report === undefined)
+    return { tests: [], suiteErrors: ["a test process died, so Ginkgo reported no results. See e2e.log."] };
   const specs = (report.SpecReports ?? []).filter(({ LeafNodeType }) => LeafNodeType === "It");
   const hooks = (report.SpecReports ?? []).filter(({ LeafNodeType }) => LeafNodeType !== "It").map(toResult);
   return {

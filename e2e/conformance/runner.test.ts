@@ -73,6 +73,12 @@ test("a run fails if a test did not finish, or if the suite's teardown failed", 
   assert.equal(summarize(["a"], spec("a", "passed"), teardown).passed, false);
 });
 
+test("an empty report fails the run and points to the log", () => {
+  const { text, passed } = new Results(known).summarize([fullName("a")], parseReport("[]").suiteErrors);
+  assert.equal(passed, false);
+  assert.match(text, /a test process died.* e2e\.log/);
+});
+
 test("each known failure has a cause that an arbitrary failure does not match", () => {
   const entries = readKnownFailures();
   assert.notEqual(entries.length, 0);
