@@ -136,7 +136,11 @@ async function runFiles(
   }
   const queue = files.toSorted((a, b) => Number(longest.test(b)) - Number(longest.test(a)));
   const lane = [process.execPath, `${import.meta.dirname}/test-runner/lane.ts`, reports, ...flags, ...queue];
-  const code = await runner.run(Array.from({ length: lanes }, () => lane));
+  const code = await runner.run(
+    Array.from({ length: lanes }, (_, index) =>
+      index < availableParallelism() ? lane : [...lane, "--when-idle"],
+    ),
+  );
   process.stdout.write(
     formatSummary(files.map((file) => readReport(join(reports, encodeURIComponent(file))))),
   );
