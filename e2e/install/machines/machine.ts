@@ -1,7 +1,7 @@
 /** Controls a stock Debian VM for installation tests. The `machine` script in this directory builds and boots it. */
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { userInfo } from "node:os";
+import { availableParallelism, userInfo } from "node:os";
 import { basename, join } from "node:path";
 import { readIfExists } from "#lib/host/files.ts";
 import { installPackages } from "#ops/service/preflight.ts";
@@ -39,7 +39,7 @@ export class Machine {
   /** Boots a default Debian installation, and builds it first if necessary. */
   async startBare(): Promise<void> {
     await this.build();
-    await must(script, ["start", this.#version, "--fresh"], runOptions);
+    await this.#boot("start", "--fresh");
   }
 
   /** Copies a host file or directory to /media in the VM, and returns its path there. */
@@ -62,7 +62,7 @@ export class Machine {
   }
 
   async reboot(): Promise<void> {
-    await must(script, ["reboot", this.#version], runOptions);
+    await this.#boot("reboot");
   }
 
   async stop(): Promise<void> {
@@ -95,6 +95,12 @@ export class Machine {
     await installPackages(buildPackages);
     await runBuildStep(`build-${this.#version}`, ["build", this.#version, "--packages", packages]);
     writeFileSync(stamp, recipe);
+  }
+
+  /** A guest's system call switches between two host processes, which is faster on one CPU. Each version gets its own. */
+  async #boot(command: "start" | "reboot", ...flags: string[]): Promise<void> {
+    const cpu = String(Number(this.#version) % availableParallelism());
+    await must("taskset", ["--cpu-list", cpu, script, command, this.#version, ...flags], runOptions);
   }
 
   /** Includes the npm packages that `./trivet` would download, because the VM has no network. */
