@@ -13,10 +13,12 @@ import type { TestSet } from "./test-sets.ts";
 
 /** Linux limits one argument to 128 KiB. */
 const namesPerFlag = 100;
+/** Their setup panics if a create keeps failing, as after a lost response. Ginkgo then discards every result. */
+const panicsOnLeaderKill = "Servers with support for API chunking";
 
 /** Names the selected tests. These are dry runs, so that a wrong selection fails before the cluster starts. */
 export async function listTests(
-  { suite, focus, skip }: Options,
+  { suite, focus, skip, killIntervalMs }: Options,
   sets: readonly TestSet[],
 ): Promise<string[]> {
   const names = new Set<string>();
@@ -30,6 +32,7 @@ export async function listTests(
       `label-filter=${set.labels}`,
       `focus=${focus ?? "."}`,
       ...[...(set.skip ?? []), skip].filter(Boolean).map((pattern) => `skip=${pattern}`),
+      ...(killIntervalMs === undefined ? [] : [`skip=${panicsOnLeaderKill}`]),
     ].map((flag) => `--ginkgo.${flag}`);
     const { stdout, stderr } = await run(suite.binary, [...flags, ...(set.suiteFlags ?? [])]);
     if (!existsSync(path)) {
@@ -72,6 +75,8 @@ export async function runTests(
     "timeout=24h",
     "silence-skips",
     "json-report=report.json",
+    // Intercepted output is lost with a process that panics.
+    "output-interceptor-mode=none",
     "v",
   ];
   // Without --num-nodes, only the first process counts the nodes, and the others skip multi-node tests.
