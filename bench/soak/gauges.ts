@@ -20,6 +20,11 @@ const disk = (label: string, paths: string): Gauge =>
 export const gauges: readonly Gauge[] = [
   { label: "anonymous memory, MB", read: ({ pid }) => memoryOf(pid).privateMb },
   counted("containerd's resident memory, MB", "ps -C containerd -o rss= | awk '{ print $1 / 1024 }'"),
+  // Resident memory includes mapped code, which the kernel drops and reads again, so it cannot identify a leak.
+  counted(
+    "containerd's anonymous memory, MB",
+    "awk '/^RssAnon/ { print $2 / 1024 }' /proc/$(pidof -s containerd)/status",
+  ),
   { label: "descriptors", read: ({ pid }) => readdirSync(`/proc/${pid}/fd`).length },
   {
     label: "mounts",
