@@ -95,6 +95,18 @@ test("no PV is bound twice while a write hangs", async (t) => {
   assert.equal(world.list(persistentVolumes)[0]?.spec.claimRef?.name, "b");
 });
 
+test("the first node gets the first pod CIDR although its kubelet writes at the same time", async (t) => {
+  const world = new World();
+  const node = world.put(nodes, { metadata: { name: "a" } });
+  const finish = await hangFirstWrite(t, world, nodeIpamController("10.0.0.0/16"), ["a"]);
+  world.put(nodes, {
+    ...structuredClone(node),
+    status: { conditions: [{ type: "Ready", status: "False" }] },
+  });
+  await finish("succeeds");
+  assert.equal(world.get(nodes, undefined, "a")?.spec.podCIDR, "10.0.0.0/24");
+});
+
 /** Runs the keys for two simulated seconds. The returned function ends the first write, and runs two more. */
 async function hangFirstWrite(
   t: TestContext,
@@ -105,16 +117,18 @@ async function hangFirstWrite(
   const clock = new SimulatedClock();
   const hanging = Promise.withResolvers<void>();
   let writes = 0;
-  const write = async (resource: Resource, object: KubeObject): Promise<KubeObject> => {
+  const write = async (resource: Resource, build: () => KubeObject): Promise<KubeObject> => {
     if (resource.plural !== "events" && writes++ === 0) await hanging.promise;
+    const object = build();
     const stored = world.get(resource, object.metadata.namespace, object.metadata.name ?? "");
     if (stored?.metadata.resourceVersion !== object.metadata.resourceVersion)
       throw new StatusError("Conflict", "the object has been modified");
     return world.put(resource, object);
   };
   const patch = (resource: Resource, scope: string, name: string, _type: string, body: unknown) =>
-    write(resource, applyMergePatch(world.get(resource, scope, name), body) as KubeObject);
-  const client = { create: write, update: write, patch } as unknown as ApiClient;
+    write(resource, () => applyMergePatch(world.get(resource, scope, name), body) as KubeObject);
+  const put = (resource: Resource, object: KubeObject) => write(resource, () => object);
+  const client = { create: put, update: put, patch } as unknown as ApiClient;
   const view = Object.assign(world, { ensure() {}, onChange() {}, apply() {} }) as unknown as SharedView;
   const logger = { debug() {}, info() {}, warn() {}, error: (text: string) => assert.fail(text) };
   const discover = () => Promise.resolve({ resources: [], failures: {} });

@@ -76,8 +76,9 @@ function* planPodCidrs(view: View, key: string, ranges: readonly Range[], reserv
   }
   for (const block of blocks) reserved.add(block);
   try {
+    // Pod CIDRs are immutable once set. A resourceVersion would conflict with the kubelet, and each retry skip a CIDR.
     yield* patch(nodes, node, "merge", {
-      metadata: { resourceVersion: node.metadata.resourceVersion },
+      metadata: { uid: node.metadata.uid },
       spec: { podCIDR: blocks[0], podCIDRs: blocks },
     });
   } finally {
