@@ -40,15 +40,15 @@ for (let period = 0; period < periods; period = periodNow()) {
   leaderChanges++;
 }
 
-const rows = gauges.map(({ label }, index) => {
+const rows = gauges.map(({ label, maxPerNode }, index) => {
   const medians = samples.map((period) => median(period.map((each) => each[index]!)));
-  const growth = medians.at(-1)! / medians[1]! - 1;
-  if (!(growth <= maxGrowth)) process.exitCode = 1;
-  return [label, ...medians.map((each) => each.toFixed(0)), `${(100 * growth).toFixed(0)} %`];
+  const limit = maxPerNode === undefined ? medians[1]! * (1 + maxGrowth) : maxPerNode * lab.status().length;
+  if (!(medians.at(-1)! <= limit)) process.exitCode = 1;
+  return [label, ...[...medians, limit].map((each) => each.toFixed(0))];
 });
 printTable(
   `${rounds} rounds and ${leaderChanges} leader changes in ${seconds} s: the median of each quarter, summed over three nodes`,
-  ["metric", "first", "second", "third", "last", `growth since the second (limit: ${100 * maxGrowth} %)`],
+  ["metric", "first", "second", "third", "last", "limit for the last"],
   rows,
 );
 

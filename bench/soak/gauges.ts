@@ -6,6 +6,8 @@ import { memoryOf } from "../datastore/process-memory.ts";
 
 interface Gauge {
   label: string;
+  /** Replaces the limit on growth, for a value that takes most of a run to reach its bound. */
+  maxPerNode?: number;
   read(node: { lab: Lab; name: string; pid: number }): number | Promise<number>;
 }
 
@@ -17,9 +19,11 @@ const counted = (label: string, script: string): Gauge => ({
 const disk = (label: string, paths: string): Gauge =>
   counted(`disk: ${label}, MB`, `cd ${defaultDataDir}; du --total -xm ${paths} 2>/dev/null | tail -n 1`);
 
+const logs = ["trivet.log", "containerd/containerd.log"].flatMap((path) => [path, `${path}.1`]);
+const measuredApart = ["replica", "undo", "audit", "storage", ...logs];
+
 export const gauges: readonly Gauge[] = [
   { label: "anonymous memory, MB", read: ({ pid }) => memoryOf(pid).privateMb },
-  counted("containerd's resident memory, MB", "ps -C containerd -o rss= | awk '{ print $1 / 1024 }'"),
   // Resident memory includes mapped code, which the kernel drops and reads again, so it cannot identify a leak.
   counted(
     "containerd's anonymous memory, MB",
@@ -37,9 +41,17 @@ export const gauges: readonly Gauge[] = [
   disk("undo journal", "undo"),
   disk("audit log", "audit"),
   disk("volumes and trash", "storage"),
+  {
+    ...counted(
+      "disk: largest log, KB",
+      `cd ${defaultDataDir}; du -k ${logs.join(" ")} 2>/dev/null | sort -rn`,
+    ),
+    // A log is rotated within a minute of reaching 2048 KB.
+    maxPerNode: 2200,
+  },
   disk(
     "the rest",
-    "--exclude=./replica --exclude=./undo --exclude=./audit --exclude=./storage . /var/log /var/lib/kubelet",
+    `${measuredApart.map((path) => `--exclude=./${path}`).join(" ")} . /var/log /var/lib/kubelet`,
   ),
 ];
 
