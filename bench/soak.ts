@@ -43,7 +43,9 @@ for (let period = 0; period < periods; period = periodNow()) {
 const rows = gauges.map(({ label, maxPerNode }, index) => {
   const medians = samples.map((period) => median(period.map((each) => each[index]!)));
   const limit = maxPerNode === undefined ? medians[1]! * (1 + maxGrowth) : maxPerNode * lab.status().length;
-  if (!(medians.at(-1)! <= limit)) process.exitCode = 1;
+  const last = medians.at(-1)!;
+  // No gauge is ever 0 on a running node, so that value means that the gauge is broken.
+  if (!(last > 0 && last <= limit)) process.exitCode = 1;
   return [label, ...[...medians, limit].map((each) => each.toFixed(0))];
 });
 printTable(
