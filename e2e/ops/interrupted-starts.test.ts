@@ -3,7 +3,7 @@
  * containerd.
  */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { randomBytes, randomUUID } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -77,6 +77,24 @@ describe("interrupted starts", { skip: missingContainers }, () => {
     });
     return { config, id: await runtime.runSandbox(config) };
   }
+
+  test("a pod's cgroups are removed even if an untracked process has joined only one hierarchy", async (t) => {
+    const cgroups = new Cgroups(cgroupParent);
+    const startIn = (uid: string) => {
+      const hierarchy = cgroups.version === 2 ? "" : "cpu";
+      const pod = join("/sys/fs/cgroup", hierarchy, cgroupParent, "besteffort", `pod${uid}`);
+      const child = spawn("sleep", ["infinity"]);
+      t.after(() => child.kill("SIGKILL"));
+      mkdirSync(join(pod, "sandbox"), { recursive: true });
+      writeFileSync(join(pod, "sandbox/cgroup.procs"), String(child.pid));
+      return { pod, child };
+    };
+    const [orphan, neighbour] = [startIn("orphan"), startIn("neighbour")];
+    await waitFor("the removal", () => cgroups.destroy("orphan"));
+    assert.equal(existsSync(orphan.pod), false);
+    await waitFor("the orphan's exit", () => orphan.child.signalCode === "SIGKILL");
+    assert.ok(isAlive(neighbour.child.pid!));
+  });
 
   test("orphaned shims and bundles are removed; those of running pods, starting pods and other clients stay", async () => {
     await runSandbox("running");

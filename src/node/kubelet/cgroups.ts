@@ -18,6 +18,7 @@ import type { PodRequests } from "./plan/admission.ts";
 import { cpuShares, cpuWeight, defaultCpuPeriodUs, podLimits } from "./plan/resources.ts";
 import type { CgroupLimits } from "./plan/resources.ts";
 import { Semaphore } from "#lib/async/semaphore.ts";
+import { waitUntil } from "#lib/async/wait.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import type { CgroupFiles } from "./stats/cgroup-usage.ts";
 
@@ -83,13 +84,7 @@ export class Cgroups {
    * delay it.
    */
   kill(uid: string): number {
-    const tree = this.version === 2 ? this.#root : join(this.#root, "memory");
-    const pids = qosDirectories.flatMap((qosDirectory) =>
-      processesBelow(join(tree, this.parent, qosDirectory, `pod${uid}`)),
-    );
-    // A process of another PID namespace is listed as 0.
-    for (const pid of pids) if (pid > 0) sendSignal(pid, "SIGKILL");
-    return pids.length;
+    return killBelow(this.#podDirectories(this.version === 2 ? this.#root : join(this.#root, "memory"), uid));
   }
 
   /** Creates the pod's cgroup and sets its limits. Idempotent. */
@@ -210,16 +205,31 @@ export class Cgroups {
     });
   }
 
-  /** Removes the cgroups of a stopped pod, whatever its QoS class. */
-  async remove(uid: string): Promise<void> {
-    for (const tree of await this.#hierarchies())
-      for (const qosDirectory of qosDirectories)
-        await removeTree(join(tree, this.parent, qosDirectory, `pod${uid}`));
+  /**
+   * Removes the cgroups of a stopped pod, and kills the processes that the runtime no longer tracks, which happens if it
+   * dies while starting a sandbox. On cgroup v1, such a process may have joined only some hierarchies. Resolves with
+   * false if a cgroup is still in use.
+   */
+  async destroy(uid: string): Promise<boolean> {
+    const paths = (await this.#hierarchies()).flatMap((tree) => this.#podDirectories(tree, uid));
+    const existing = (): string[] => paths.filter((path) => existsSync(path));
+    const attempt = async (): Promise<boolean> => {
+      for (const path of existing()) await removeTree(path);
+      const busy = existing();
+      killBelow(busy);
+      return busy.length === 0;
+    };
+    return (await waitUntil(attempt, { timeoutMs: 1_000, intervalMs: 20 })) ?? false;
   }
 
   /** Removes all of the kubelet's cgroups that contain no processes. */
   async removeAll(): Promise<void> {
     for (const tree of await this.#hierarchies()) await removeTree(join(tree, this.parent));
+  }
+
+  /** Returns the pod's directory for each QoS class. */
+  #podDirectories(tree: string, uid: string): string[] {
+    return qosDirectories.map((qosDirectory) => join(tree, this.parent, qosDirectory, `pod${uid}`));
   }
 
   async #hierarchies(): Promise<string[]> {
@@ -296,6 +306,13 @@ export class Cgroups {
   #write(path: string, file: string, value: string | number): Promise<void> {
     return writeFile(join(this.#root, path, file), String(value));
   }
+}
+
+function killBelow(paths: readonly string[]): number {
+  const pids = paths.flatMap(processesBelow);
+  // A process of another PID namespace is listed as 0.
+  for (const pid of pids) if (pid > 0) sendSignal(pid, "SIGKILL");
+  return pids.length;
 }
 
 function processesIn(path: string): number[] {

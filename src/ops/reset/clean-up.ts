@@ -104,8 +104,9 @@ async function removeSharedDirectories(): Promise<void> {
 
 async function removeCgroups(uids: readonly string[]): Promise<void> {
   const cgroups = new Cgroups(podsCgroup);
+  const isDestroyed = await Promise.all(uids.map((uid) => cgroups.destroy(uid)));
   if (findNodeSharing("cgroup") === undefined) await cgroups.removeAll();
-  else for (const uid of uids) await cgroups.remove(uid);
+  if (isDestroyed.includes(false)) throw new Error("a pod's process was killed but has not exited");
 }
 
 /** Returns the data directory of a node whose containerd or pods still run in this process's Linux namespace. */

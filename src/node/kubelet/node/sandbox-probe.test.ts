@@ -4,15 +4,22 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { SandboxProbe } from "./sandbox-probe.ts";
 
-test("the sandbox of a successful probe is removed even if the first attempts fail", async (t) => {
+test("the sandbox and the cgroup of a successful probe are removed even if the first attempts fail", async (t) => {
   const sandboxes = new Set<string>();
   const results: (string | undefined)[] = [];
-  let [started, removals, hasCgroup] = [0, 0, false];
+  let [started, removals, destructions, hasCgroup] = [0, 0, 0, false];
   const context = {
     clock: systemClock,
     logger: { warn() {}, error() {} },
     cni: { prepareSandbox() {}, hasOtherPlugins: () => true },
-    cgroups: { podPath: () => "/probe", create: () => (hasCgroup = true), remove: () => (hasCgroup = false) },
+    cgroups: {
+      podPath: () => "/probe",
+      create: () => (hasCgroup = true),
+      destroy() {
+        hasCgroup = ++destructions < 2;
+        return !hasCgroup;
+      },
+    },
     runtime: {
       listSandboxes: () => Array.from(sandboxes, (id) => ({ id })),
       runSandbox: () => sandboxes.add(String(started++)),

@@ -30,7 +30,7 @@ export class SandboxProbe {
   readonly #onResult: (problem: string | undefined) => void;
   readonly #closed = new AbortController();
   #isStarted = false;
-  /** False if only the sandboxes of earlier probes are left to remove. */
+  /** False if only the sandboxes and the cgroup of earlier probes are left to remove. */
   #isDue = false;
   #problem: string | undefined;
   #running: Promise<void> | undefined;
@@ -78,7 +78,7 @@ export class SandboxProbe {
 
   async #probeUntilSuccess(): Promise<void> {
     const { signal } = this.#closed;
-    const { clock } = this.#context;
+    const { cgroups, clock } = this.#context;
     for (let failures = 0, cleanUps = 0; !signal.aborted;) {
       try {
         if (this.#isDue) {
@@ -86,7 +86,7 @@ export class SandboxProbe {
           this.#isDue = false;
           this.#report(undefined);
         }
-        if ((await this.#cleanUp()) === 0 && !this.#isDue) return;
+        if ((await this.#removeSandboxes()) === 0 && (await cgroups.destroy(name)) && !this.#isDue) return;
         cleanUps++;
       } catch (error) {
         this.#isDue = true;
@@ -106,7 +106,7 @@ export class SandboxProbe {
       // A third-party CNI plugin may not be installed yet, and may reject a sandbox that has no Pod.
       spec: { containers: [], hostNetwork: cni?.hasOtherPlugins() ?? false },
     };
-    if ((await this.#cleanUp()) >= leftoversMax && this.#problem !== undefined)
+    if ((await this.#removeSandboxes()) >= leftoversMax && this.#problem !== undefined)
       throw new Error(this.#problem);
     try {
       await cgroups.create(pod);
@@ -122,13 +122,13 @@ export class SandboxProbe {
       });
       await runtime.runSandbox({ ...config, labels });
     } finally {
-      await this.#cleanUp();
+      await this.#removeSandboxes();
     }
   }
 
   /** Returns the number of sandboxes that could not be removed. */
-  async #cleanUp(): Promise<number> {
-    const { cgroups, logger, runtime } = this.#context;
+  async #removeSandboxes(): Promise<number> {
+    const { logger, runtime } = this.#context;
     let leftovers = 0;
     for (const { id } of await runtime.listSandboxes(labels))
       try {
@@ -138,7 +138,6 @@ export class SandboxProbe {
         logger.warn("failed to remove the test sandbox", { error: errorDetails(error) });
         leftovers++;
       }
-    if (leftovers === 0) await cgroups.remove(name);
     return leftovers;
   }
 

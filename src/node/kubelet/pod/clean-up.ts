@@ -1,7 +1,6 @@
 /** Removes a pod's resources from the runtime, the host and the API server. Every step is idempotent. */
 import { StatusError } from "#lib/base/errors.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
-import { waitUntil } from "#lib/async/wait.ts";
 import type { AgentContext } from "../context.ts";
 import { removeContainerLog, removePodLogs } from "../log-directories.ts";
 import { pods } from "../types.ts";
@@ -28,14 +27,10 @@ export async function releasePod(context: AgentContext, uid: string): Promise<vo
   context.tokens.release(uid);
   context.images.release(uid);
   // Remove the files last: after a crash, they show the next kubelet that the cleanup is incomplete.
-  await context.meter.cgroup("destroy", () => destroyCgroup(context, uid));
+  const isDestroyed = await context.meter.cgroup("destroy", () => context.cgroups.destroy(uid));
+  // A process that hangs on a volume may exit only once the volume is unmounted.
   await context.volumes.remove(uid);
-}
-
-/** Also kills processes that the runtime no longer tracks, which happens if it dies while starting a sandbox. */
-async function destroyCgroup({ cgroups, clock }: AgentContext, uid: string): Promise<void> {
-  await waitUntil(() => cgroups.kill(uid) === 0, { clock, timeoutMs: 1_000, intervalMs: 20 });
-  await cgroups.remove(uid);
+  if (!isDestroyed) throw new Error("failed to remove the pod's cgroup: a killed process has not exited yet");
 }
 
 /** Removes the containers, sandboxes and logs of a deleted or evicted pod. */

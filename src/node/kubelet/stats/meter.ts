@@ -71,10 +71,11 @@ export class AgentMeter {
     this.#series.collectedImages({ reason }).value++;
   }
 
-  async cgroup(operation: "create" | "destroy", work: () => Promise<void>): Promise<void> {
+  async cgroup<T>(operation: "create" | "destroy", work: () => Promise<T>): Promise<T> {
     const seconds = stopwatch(this.#clock);
-    await work();
+    const result = await work();
     this.#series.cgroups({ operation_type: operation }).observe(seconds());
+    return result;
   }
 
   /** Starts timing a volume operation. Call the returned function with the outcome. */
