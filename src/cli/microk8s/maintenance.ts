@@ -60,7 +60,7 @@ export async function refreshCertsCommand(
       'the CA is replaced together with all other keys, on all nodes: run "trivet rotate-keys"',
     );
   if (undo)
-    throw new Error("there is nothing to undo: a renewal keeps the CA, and the old certificates stay valid");
+    throw new Error("there is nothing to undo: a renewal keeps the CA, so clients still trust the node");
   requireNode(dataDir);
   if (cert === "front-proxy-client.crt")
     return context.print("The node issues and renews this certificate automatically.");

@@ -165,7 +165,9 @@ function moveClusterAside(
     mkdirSync(archive, { mode: 0o700 });
     await removeAllButData(context, dataDir, teardown);
     moveEntries(clusterEntries, dataDir, archive);
-    context.progress.line(`  the former cluster's state and keys were moved to ${archive}`);
+    context.progress.line(
+      `  the former cluster's state, keys and any registry images were moved to ${archive}`,
+    );
     return archive;
   });
 }

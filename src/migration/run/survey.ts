@@ -102,7 +102,7 @@ export function formatIrreversible(isSameMachine: boolean): string[] {
     "- NFS, CSI and other network volumes are not copied: Trivet's pods write to the original data.",
     ...(isSameMachine
       ? [
-          `- They also write to the original data of hostPath mounts without a PVC, of hand-written volumes, and of volumes with ${copyDataAnnotation}=false.`,
+          `- They also write to the original data of hostPath mounts without a PVC, of PVs of a device or a single file, of hand-written volumes, and of volumes with ${copyDataAnnotation}=false.`,
         ]
       : []),
   ]);
