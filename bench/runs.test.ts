@@ -14,3 +14,10 @@ test("repeated runs give the median of each number, and list cells that cannot b
   assert.equal(table?.title, "Idle: medians of 3 runs");
   assert.deepEqual(table?.rows, [["3, 100", "1100 (10.5) MB", "900 ms; 1.1 s; 950 ms"]]);
 });
+
+test("a median includes negative numbers, and keeps the hyphen of a range", () => {
+  const runs = ["1.8 MB, 1-2", "-0.8 MB, 1-3", "-1.9 MB, 1-4"].map((cell) => [
+    { title: "Growth", header: ["memory"], rows: [[cell]] },
+  ]);
+  assert.deepEqual(medianTables(runs)[0]?.rows, [["-0.8 MB, 1-3"]]);
+});

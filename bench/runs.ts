@@ -2,7 +2,8 @@
 import { median } from "./table.ts";
 import type { Table } from "./table.ts";
 
-const numberPattern = /\d+(?:,\d{3})*(?:\.\d+)?/g;
+/** A hyphen within a name or a range is not a sign. */
+const numberPattern = /(?:(?<!\w)-)?\d+(?:,\d{3})*(?:\.\d+)?/g;
 
 /** Takes each run's tables, in the order of printing. Returns them with the median of each number in each cell. */
 export function medianTables(runs: readonly (readonly Table[])[]): Table[] {
