@@ -6,7 +6,9 @@ import { createClient } from "#kube/client/client.ts";
 import type { NodeStatus } from "#kube/kinds/types/core-v1.d.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { isNodeReady } from "../plan/node-status.ts";
 import { nodes } from "../types.ts";
+import type { Node } from "../types.ts";
 import { Registration } from "./registration.ts";
 
 async function setUp(t: TestContext, status: NodeStatus = {}) {
@@ -58,4 +60,20 @@ test("an extended resource that an administrator puts in the capacity is allocat
       ...(amount && { [dongle]: amount }),
     });
   }
+});
+
+test("a node that is marked unreachable while the response to its status is delayed reports again", async (t) => {
+  const ready = (status: string) => ({ conditions: [{ type: "Ready", status }] });
+  const { client, registration } = await setUp(t, ready("True"));
+  const patch = client.patch.bind(client);
+  t.mock.method(client, "patch").mock.mockImplementationOnce((async (...args: Parameters<typeof patch>) => {
+    const response = await patch(...args);
+    await patch(nodes, undefined, "n1", "merge", { status: ready("Unknown") }, { subresource: "status" });
+    await until(() => registration.watchedNode?.status?.conditions?.[0]?.status === "Unknown", "the watch");
+    return response;
+  }) as typeof patch);
+  registration.start();
+  await registration.refreshStatus();
+  await registration.refreshStatus();
+  assert.ok(isNodeReady((await client.get<Node>(nodes, undefined, "n1")).status));
 });

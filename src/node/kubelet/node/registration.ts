@@ -191,6 +191,10 @@ export class Registration {
       this.#lastText = text;
       this.#lastWrittenMs = nowMs;
       this.#options.onStatus(before, status);
+      // The watch may have delivered a later change before this response arrived.
+      const { watchedNode } = this;
+      if (Number(watchedNode?.metadata.resourceVersion) > Number(this.#node.metadata.resourceVersion))
+        this.#observe(watchedNode);
     } catch (error) {
       if (error instanceof StatusError && error.code === 404) this.#node = undefined;
       throw error;

@@ -23,6 +23,7 @@ export class StatusPublisher {
   #desired: PodStatus | undefined;
   #sent: PodStatus | undefined;
   #sentText = "";
+  #writtenVersion = 0;
   #running: Promise<void> | undefined;
   #gone = false;
 
@@ -60,7 +61,11 @@ export class StatusPublisher {
     if (!this.#pod || JSON.stringify(status) === this.#sentText) return;
     this.#running ??= this.#run().finally(() => {
       this.#running = undefined;
-      if (!this.#gone && this.#desired) this.publish(this.#desired);
+      if (this.#gone) return;
+      // The watch may have delivered a later change before the response arrived.
+      if (this.#pod && Number(this.#pod.metadata.resourceVersion) > this.#writtenVersion)
+        this.observe(this.#pod);
+      if (this.#desired) this.publish(this.#desired);
     });
   }
 
@@ -111,7 +116,10 @@ export class StatusPublisher {
     if (!this.#pod) return;
     const { namespace, name, uid } = this.#pod.metadata;
     const patch = { metadata: { uid }, status };
-    await this.#client.patch(pods, namespace, name ?? "", "strategic", patch, { subresource: "status" });
+    const written = await this.#client.patch(pods, namespace, name ?? "", "strategic", patch, {
+      subresource: "status",
+    });
+    this.#writtenVersion = Number(written.metadata.resourceVersion);
   }
 }
 

@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { testServer } from "#apiserver/server/server.test-support.ts";
+import { createClient } from "#kube/client/client.ts";
+import { systemClock } from "#lib/async/system-clock.ts";
+import { pods } from "../types.ts";
+import type { Pod } from "../types.ts";
+import { StatusPublisher } from "./status-publisher.ts";
+
+const readiness = (status: string) => ({ phase: "Running", conditions: [{ type: "Ready", status }] });
+const logger = { debug() {}, info() {}, warn() {}, error() {} };
+
+for (const [title, isOverwritten, writes] of [
+  ["a status that is overwritten before the response arrives is written again", true, 2],
+  ["an older version of the pod that arrives during a write causes no second write", false, 1],
+] as const)
+  test(title, async (t) => {
+    const api = testServer();
+    t.after(() => api.close());
+    await api.ready();
+    const user = { name: "admin", groups: ["system:masters"] };
+    const client = createClient({ transport: api.handler, userAgent: "test", user });
+    const accounts = { group: "", version: "v1", plural: "serviceaccounts" };
+    await client.create(accounts, { metadata: { namespace: "default", name: "web" } });
+    const pod = await client.create<Pod>(pods, {
+      metadata: { namespace: "default", name: "web" },
+      spec: { serviceAccountName: "web", containers: [{ name: "web", image: "web" }] },
+    });
+    const publisher = new StatusPublisher(client, systemClock, logger, pod);
+    const patch = client.patch.bind(client);
+    const markNotReady = () =>
+      patch<Pod>(pods, "default", "web", "merge", { status: readiness("False") }, { subresource: "status" });
+    const { mock } = t.mock.method(client, "patch");
+    mock.mockImplementationOnce((async (...args: Parameters<typeof patch>) => {
+      const response = await patch(...args);
+      publisher.observe(isOverwritten ? await markNotReady() : pod);
+      return response;
+    }) as typeof patch);
+
+    publisher.publish(readiness("True"));
+    await publisher.flush();
+    assert.equal((await client.get<Pod>(pods, "default", "web")).status?.conditions?.[0]?.status, "True");
+    assert.equal(mock.callCount(), writes);
+  });
