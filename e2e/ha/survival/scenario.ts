@@ -36,9 +36,14 @@ export function isFenceable(node: Node): boolean {
 }
 
 export async function waitForHealthyNodes(): Promise<void> {
-  await waitFor("all nodes are Ready and can be fenced", async () =>
-    (await snapshot()).nodes.every(isFenceable),
-  );
+  await waitFor("all nodes are Ready and can be fenced", async () => {
+    for (const node of (await snapshot()).nodes)
+      assert.ok(
+        isFenceable(node),
+        `${node.metadata.name} has ${JSON.stringify({ taints: node.spec?.taints, conditions: node.status?.conditions })}`,
+      );
+    return true;
+  });
 }
 
 /**
