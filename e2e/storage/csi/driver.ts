@@ -57,6 +57,7 @@ export async function startDriver(options: DriverOptions): Promise<TestDriver> {
   } = options;
   const driver: Omit<TestDriver, "close"> = { calls: [], faults: new Map(), violations: [] };
   const busy = new Set<string>();
+  const started: Promise<unknown>[] = [];
   const watched = Object.entries(operations(options, driver.violations)).map(([method, operate]) => {
     const serve = async (request: Request) => {
       driver.calls.push({ method, request });
@@ -65,8 +66,13 @@ export async function startDriver(options: DriverOptions): Promise<TestDriver> {
         throw rpcError(aborted, "an operation is pending");
       }
       busy.add(request.volumeId);
+      const proceed = () => {
+        const result = operate(request);
+        started.push(result);
+        return result;
+      };
       try {
-        return await (driver.faults.get(method) ?? operate)(request, () => operate(request));
+        return await (driver.faults.get(method) ?? proceed)(request, proceed);
       } finally {
         busy.delete(request.volumeId);
       }
@@ -88,7 +94,13 @@ export async function startDriver(options: DriverOptions): Promise<TestDriver> {
   });
   const plugin = { type: "CSIPlugin", name, endpoint, supportedVersions: ["1.0.0"] };
   const registrar = await serveRegistrar(join(registry, `${name}-reg.sock`), plugin);
-  return { ...driver, close: () => server.close().then(() => registrar.close()) };
+  const close = async () => {
+    await server.close();
+    await registrar.close();
+    // An unstage that is still running would race with the test's cleanup for the loop device.
+    await Promise.allSettled(started);
+  };
+  return { ...driver, close };
 }
 
 /** Creates a gRPC error for a fault to throw. */
