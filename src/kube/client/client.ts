@@ -137,7 +137,7 @@ export function createClient(options: ClientOptions): ApiClient {
         signal: watch.signal,
         ...(options.user === undefined ? {} : { user: options.user }),
       });
-      if (response.status !== 200) throw statusError(response.status, decode(await readBody(response)));
+      if (response.status !== 200) throw statusError(response.status, await decode(response));
       yield* decodeWatch(response.body) as AsyncGenerator<WatchEvent<T>>;
     },
   };
@@ -214,7 +214,7 @@ async function sendRequest(options: ClientOptions, call: Call, signal: AbortSign
     signal,
     ...(options.user === undefined ? {} : { user: options.user }),
   });
-  const result = decode(await readBody(response));
+  const result = await decode(response);
   if (response.status >= 300) throw statusError(response.status, result);
   return result;
 }
@@ -226,11 +226,16 @@ async function readBody(response: HttpResponse): Promise<Uint8Array> {
   return chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks);
 }
 
-function decode(bytes: Uint8Array): unknown {
-  const text = decoder.decode(bytes);
+async function decode(response: HttpResponse): Promise<unknown> {
+  const text = decoder.decode(await readBody(response));
   try {
     return JSON.parse(text);
-  } catch {
+  } catch (cause) {
+    // When its connection closes, an HTTP/2 body can end early without an error.
+    if (response.status <= 202 && String(response.headers["content-type"]).startsWith("application/json"))
+      throw new StatusError("ServiceUnavailable", "the API server's response is truncated or malformed", {
+        cause,
+      });
     return { kind: "Status", message: text.trim() };
   }
 }

@@ -176,3 +176,25 @@ test("a reconnection completes open requests, ends watches, and does not delay n
   assert.equal((await creating).metadata.name, "a");
   await Promise.all([reconnecting, watchEnded]);
 });
+
+for (const side of ["client", "server"])
+  for (const sent of ["", '{"metadata":'])
+    test(`a request fails if the ${side} closes the connection after ${sent.length} bytes of the body`, async (context) => {
+      const server = await serve(context, "a");
+      server.status = undefined;
+      const transport = httpsTransport({ endpoints: [server.url] });
+      context.after(() => transport.close());
+      const client = createClient({
+        userAgent: "test",
+        async transport(request) {
+          const response = await transport.handler(request);
+          setImmediate(() => (side === "client" ? void transport.close() : server.stop()));
+          return response;
+        },
+      });
+      const result = client.get(pods, "default", "web");
+      const stream = await until(() => server.held[0], "the request");
+      stream.respond({ ":status": 200, "content-type": "application/json" });
+      stream.write(sent);
+      await assert.rejects(result, { code: 503 });
+    });
