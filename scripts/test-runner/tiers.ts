@@ -48,7 +48,10 @@ export function groupsOf(tier: Tier): Map<string, string[]> {
       return new Map([
         [
           "scenarios",
-          endToEnd.filter((file) => /\b(skipUnlessSlow|isSlowTier)\b/.test(readFileSync(file, "utf8"))),
+          [
+            ...endToEnd.filter((file) => /\b(skipUnlessSlow|isSlowTier)\b/.test(readFileSync(file, "utf8"))),
+            ...find("e2e/compat/*.slow.ts"),
+          ],
         ],
         ["packages", find("e2e/install/packages/*.slow.ts")],
         ["platforms", find("e2e/install/platforms/*.slow.ts")],

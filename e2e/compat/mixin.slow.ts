@@ -1,4 +1,7 @@
-/** Prometheus scrapes a node as kube-prometheus would, and evaluates the rules and alerts of kubernetes-mixin. */
+/**
+ * Prometheus scrapes a node as kube-prometheus would, and evaluates the rules and alerts of kubernetes-mixin. No other
+ * test may run meanwhile, because a few writes that take over a second fire KubeAPIErrorBudgetBurn.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,7 +13,7 @@ import { demoImage } from "#ops/setup/demo.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { clients } from "../../scripts/test-programs/clients.ts";
 import { startProgram } from "../../scripts/test-programs/conda.ts";
-import { skipUnlessSlow, waitFor } from "../harness/harness.ts";
+import { skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { workload } from "../harness/monitoring.ts";
 import { Prometheus } from "./monitoring/prometheus.ts";
@@ -23,7 +26,7 @@ interface Rule {
 }
 
 const files = publicFiles().filter((file) => file.includes("kube-prometheus"));
-const skip = skipUnlessSlow || (!clients.isInstalled && needs.condaForge) || skipUnlessExternalTestdata;
+const skip = skipUnlessRoot || (!clients.isInstalled && needs.condaForge) || skipUnlessExternalTestdata;
 const address = "127.0.0.1:9090";
 const prometheus = new Prometheus(address);
 
