@@ -231,8 +231,9 @@ async function decode(response: HttpResponse): Promise<unknown> {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    // When its connection closes, an HTTP/2 body can end early without an error.
-    if (response.status <= 202 && String(response.headers["content-type"]).startsWith("application/json"))
+    // When the server closes the connection, an HTTP/2 body can end early without an error.
+    const hasResult = response.status < 300 && response.status !== 204;
+    if (hasResult && String(response.headers["content-type"]).startsWith("application/json"))
       throw new StatusError("ServiceUnavailable", "the API server's response is truncated or malformed", {
         cause,
       });

@@ -120,8 +120,8 @@ export class Session {
     return !this.#ended && !this.#session.closed && !this.#session.destroyed;
   }
 
-  /** If `reason` is set, in-flight responses fail instead of just ending. */
-  destroy(reason?: Error): void {
+  /** Fails the open responses. Without an error, Node would end their bodies as if they were complete. */
+  destroy(reason: Error = new Error("the connection was closed")): void {
     this.#session.destroy(reason);
     // The session would wait to flush its final frames, which never completes if the host is dead.
     this.#socket.destroy();
@@ -201,7 +201,7 @@ export class Session {
     const timer = setTimeout(() => this.destroy(new Error("HTTP/2 ping timed out")), this.#pingIntervalMs);
     const sent = this.#session.ping((error) => {
       clearTimeout(timer);
-      if (error !== null && error !== undefined) this.#session.destroy();
+      if (error !== null && error !== undefined) this.destroy(error);
     });
     if (!sent) clearTimeout(timer);
   }

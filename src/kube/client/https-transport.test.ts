@@ -198,3 +198,16 @@ for (const side of ["client", "server"])
       stream.write(sent);
       await assert.rejects(result, { code: 503 });
     });
+
+test("closing the transport fails an open body of any media type", async (context) => {
+  const server = await serve(context, "a");
+  server.status = undefined;
+  const transport = httpsTransport({ endpoints: [server.url] });
+  context.after(() => transport.close());
+  const request = { method: "GET", path: "/logs", query: "", headers: {}, body: new Uint8Array() };
+  const response = transport.handler({ ...request, signal: context.signal });
+  const stream = await until(() => server.held[0], "the request");
+  stream.respond({ ":status": 200, "content-type": "text/plain" });
+  const chunks = Array.fromAsync((await response).body as AsyncIterable<Uint8Array>);
+  await Promise.all([assert.rejects(chunks, { code: 503, message: /was closed/ }), transport.close()]);
+});
