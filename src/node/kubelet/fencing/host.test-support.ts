@@ -19,8 +19,6 @@ import { stateAfterBoot } from "./ports.ts";
 import type { GuardState, Watchdog } from "./ports.ts";
 import { FencingRenewer } from "./renewer.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
-
 /** Faults apply only to updates, which is how the Lease is written. Reads still work. */
 class FaultyApi extends MemoryClient {
   readonly clock = new SimulatedClock();
@@ -45,6 +43,7 @@ export class SimulatedHost {
   readonly running = new Set<string>();
   /** The pods that were asked to stop gracefully. Simulated pods ignore the request. */
   readonly askedToStop: string[] = [];
+  readonly logger = { debug() {}, info() {}, warn(_message: string) {}, error() {} };
   resets = 0;
   canKill = true;
   hasWatchdog = true;
@@ -117,7 +116,7 @@ export class SimulatedHost {
     };
     const guard = new FencingGuard({
       clock,
-      logger,
+      logger: this.logger,
       watchdog: this.#watchdog(),
       store: { load: () => this.#state, save: (saved) => void (this.#state = saved) },
       kill: (uid) => this.canKill && !this.running.delete(uid),
@@ -125,7 +124,7 @@ export class SimulatedHost {
     const renewer = new FencingRenewer({
       client: this.api,
       clock,
-      logger,
+      logger: this.logger,
       guard,
       nodeName: "n1",
       leaseDurationSeconds: 12,

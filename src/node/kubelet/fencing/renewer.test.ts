@@ -41,6 +41,22 @@ test("a partitioned node kills its covered pods, does not restart them, and is n
   assert.equal(await host.startPod("db-0"), true);
 });
 
+test("only a lasting failure to renew causes a warning", async (t) => {
+  const host = await healthyHost();
+  const { mock } = t.mock.method(host.logger, "warn");
+  const warnings = () => mock.calls.filter((call) => call.arguments[0].startsWith("failed to update")).length;
+  for (let outage = 0; outage < 20; outage++) {
+    host.api.fault = "partitioned";
+    await host.advance(6000);
+    host.api.fault = undefined;
+    await host.advance(6000);
+  }
+  assert.equal(warnings(), 0);
+  host.api.fault = "partitioned";
+  await host.advance(45_000);
+  assert.equal(warnings(), 1);
+});
+
 test("the deadline counts from when a renewal was sent, not from its response", async () => {
   const host = await healthyHost();
   host.api.responseDelayMs = 3500;

@@ -30,6 +30,8 @@ export interface FencingRenewerOptions extends LeaseOptions {
 
 const renewMs = 3000;
 const retryMs = 500;
+/** Rounds fail during every election, so only failures that last this long cause a warning. */
+const warningIntervalMs = 30_000;
 const watchdogRetryMs = 30_000;
 const expiryGraceSeconds = (fencingTimes.killMs - fencingTimes.expiryMs) / 1000;
 /** Fits within the 30 s that a node is given to stop. */
@@ -50,6 +52,7 @@ export class FencingRenewer {
   /** Undefined until the pods have been relisted, because the leader may have deleted any of them in the meantime. */
   #isDeleted: ((pod: Pod) => boolean) | undefined;
   #watchdogError: { message: string; atMs: number } | undefined;
+  #nextWarningMs: number | undefined;
   #hasDeniedStart = false;
   #stage: "running" | "stopping pods" | "closed" = "running";
   #round: Promise<void> | undefined;
@@ -134,9 +137,13 @@ export class FencingRenewer {
         this.#options.onPermit();
       }
       await this.#writer.report(node, readiness);
+      this.#nextWarningMs = undefined;
       return readiness === undefined ? Infinity : Math.max(0, nextRoundMs - clock.monotonicMs());
     } catch (error) {
-      logger.debug("failed to update fencing lease; will retry", { error: String(error) });
+      this.#nextWarningMs ??= clock.monotonicMs() + warningIntervalMs;
+      const level = clock.monotonicMs() >= this.#nextWarningMs ? "warn" : "debug";
+      if (level === "warn") this.#nextWarningMs = undefined;
+      logger[level]("failed to update fencing lease; will retry", { error: String(error) });
       return retryMs;
     }
   }

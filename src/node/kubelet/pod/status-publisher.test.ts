@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { pods } from "../types.ts";
+import { pods, serviceAccounts } from "../types.ts";
 import type { Pod } from "../types.ts";
 import { StatusPublisher } from "./status-publisher.ts";
 
@@ -20,8 +20,7 @@ for (const [title, isOverwritten, writes] of [
     await api.ready();
     const user = { name: "admin", groups: ["system:masters"] };
     const client = createClient({ transport: api.handler, userAgent: "test", user });
-    const accounts = { group: "", version: "v1", plural: "serviceaccounts" };
-    await client.create(accounts, { metadata: { namespace: "default", name: "web" } });
+    await client.create(serviceAccounts, { metadata: { namespace: "default", name: "web" } });
     const pod = await client.create<Pod>(pods, {
       metadata: { namespace: "default", name: "web" },
       spec: { serviceAccountName: "web", containers: [{ name: "web", image: "web" }] },
