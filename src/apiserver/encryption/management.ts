@@ -29,7 +29,7 @@ export interface EncryptionStatus {
 }
 
 /** `request.path` ends with the action. */
-export async function manage(encryption: Encryption, request: HttpRequest): Promise<unknown> {
+export async function manage(encryption: Encryption, request: HttpRequest): Promise<object> {
   const { keys, config, options } = encryption;
   const action = `${request.method} ${request.path.split("/").slice(4).join("/")}`;
   if (action === "GET keys") return keys.dataKeys();

@@ -94,7 +94,7 @@ export async function handleDrillRequest(
   backend: Backend,
   drill: DrillOperations,
   body: v.InferOutput<typeof drillRequestSchema>,
-): Promise<unknown> {
+): Promise<object> {
   const durationMs = body.durationMs ?? 0;
   if (name === "writes") {
     requireBetween(durationMs, 1000, maxWritesMs);

@@ -44,14 +44,14 @@ export interface ManagementOptions extends AdmissionOptions {
   drill: DrillOperations;
   /** Issues and activates new certificates for this node. Returns their names. */
   renewCertificates(): Promise<string[]>;
-  status(): Promise<unknown>;
+  status(): Promise<object>;
 }
 
 export function createManagement(options: ManagementOptions): HttpHandler {
   return withStatusErrors(async (request) => json(200, await route(options, request)));
 }
 
-async function route(options: ManagementOptions, request: HttpRequest): Promise<unknown> {
+async function route(options: ManagementOptions, request: HttpRequest): Promise<object> {
   const path = request.path.replace(/^\/trivet\/v1\//, "");
   if (path === "join" && request.method === "POST") return join(options, request);
   if (path === "join/proof" && request.method === "POST")
@@ -106,7 +106,7 @@ async function route(options: ManagementOptions, request: HttpRequest): Promise<
   throw new StatusError("NotFound", `the management API has no ${request.method} ${request.path}`);
 }
 
-async function join(options: ManagementOptions, httpRequest: HttpRequest): Promise<unknown> {
+async function join(options: ManagementOptions, httpRequest: HttpRequest): Promise<object> {
   // The version comes first, because it explains why the rest of another release's request may be invalid.
   const { version } = parseBody(v.pick(joinRequestSchema, ["version"]), httpRequest);
   if (version !== options.version)

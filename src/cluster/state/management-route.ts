@@ -53,7 +53,7 @@ export function parseBody<T>(schema: Schema<T>, { body }: HttpRequest): T {
   }
 }
 
-export function json(status: number, value: unknown): HttpResponse {
+export function json(status: number, value: object): HttpResponse {
   return {
     status,
     headers: { "content-type": "application/json" },

@@ -24,7 +24,7 @@ export interface BackupServiceOptions extends Omit<
 
 export interface BackupService {
   controller: BackupController;
-  handleRequest(request: HttpRequest): Promise<unknown>;
+  handleRequest(request: HttpRequest): Promise<object>;
   close(): void;
 }
 
