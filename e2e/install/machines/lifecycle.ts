@@ -115,8 +115,7 @@ function testFailures(machine: Machine, node: NodeOnMachine): void {
   });
 
   test("reset leaves nothing", async () => {
-    await machine.must(`${trivet} reset --yes`);
-    assert.equal(await node.leftovers(), "");
+    await node.reset();
     assert.equal(await machine.must("sysctl -n net.ipv4.ip_forward"), "0");
   });
 }
@@ -206,8 +205,7 @@ function testCoexistence(machine: Machine, node: NodeOnMachine): void {
   });
 
   test("reset leaves nothing of Trivet, and Docker keeps working", async () => {
-    await machine.must(`${trivet} reset --yes`);
-    assert.equal(await node.leftovers(), "");
+    await node.reset();
     assert.equal(
       await machine.must("systemctl is-active docker containerd; sysctl -n net.ipv4.ip_forward"),
       "active\nactive\n1",
@@ -221,7 +219,6 @@ function testCoexistence(machine: Machine, node: NodeOnMachine): void {
     const key = await machine.must("wg show trivet-wg public-key");
     await machine.must(`${trivet} certs --renew`);
     await waitFor("a new key", async () => (await machine.must("wg show trivet-wg public-key")) !== key);
-    await machine.must(`${trivet} reset --yes`);
-    assert.equal(await node.leftovers(), "");
+    await node.reset();
   });
 }

@@ -96,8 +96,15 @@ export class NodeOnMachine {
     await this.exec(pod, "nc -w 10 kubernetes 443 -e true");
   }
 
+  /** Resets the node, and checks that nothing remains. */
+  async reset(): Promise<void> {
+    const output = await this.#machine.must(`${trivet} reset --yes 2>&1`);
+    const leftovers = await this.#leftovers();
+    assert.equal(leftovers, "", `${output}\n\nThe reset left:\n${leftovers}`);
+  }
+
   /** Lists Trivet's files, units, processes, mounts, devices and firewall rules, one per line. */
-  async leftovers(): Promise<string> {
+  async #leftovers(): Promise<string> {
     const { stdout } = await this.#machine.run(`
       ls -d /var/lib/trivet* /etc/systemd/system/{,*/}trivet* /sys/fs/cgroup/kubepods /var/log/{pods,containers}/*
       systemctl list-units --all --no-legend 'trivet*'

@@ -6,7 +6,7 @@ import { hash } from "node:crypto";
 import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from "node:fs";
 import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { waitUntil } from "#lib/async/wait.ts";
-import { commandLineOf, sendSignal } from "#lib/host/processes.ts";
+import { commandLineOf, findTopmost, sendSignal } from "#lib/host/processes.ts";
 import { unmountSecretFiles } from "./secret-files.ts";
 
 /**
@@ -18,7 +18,7 @@ export function prefaceScriptOf(dir: string): string {
 }
 
 export function findNginxMaster(dir: string): number | undefined {
-  return processesIn(dir).find((pid) => isMaster(pid, dir));
+  return findTopmost(processesIn(dir).filter((pid) => isMaster(pid, dir)));
 }
 
 export function isMaster(pid: number, dir: string): boolean {

@@ -24,6 +24,22 @@ function readNulSeparated(pid: number, file: string): string[] {
   }
 }
 
+/** Picks a daemon from the processes with its command line, which a forked child keeps until it sets its own. */
+export function findTopmost(pids: readonly number[]): number | undefined {
+  return pids.find((pid) => {
+    const parent = parentOf(pid);
+    return parent !== undefined && !pids.includes(parent);
+  });
+}
+
+function parentOf(pid: number): number | undefined {
+  try {
+    return Number(/^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Checks whether the process shares a namespace with this one. Returns undefined if the namespace cannot be read. */
 export function sharesNamespace(pid: number, kind: "net" | "mnt" | "cgroup"): boolean | undefined {
   try {

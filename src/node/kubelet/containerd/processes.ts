@@ -6,7 +6,13 @@ import { readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { basename, dirname, isAbsolute, join } from "node:path";
 import { canonicalPath, findExecutable } from "#lib/host/paths.ts";
-import { waitForProcessExit, commandLineOf, sendSignal, sharesNamespace } from "#lib/host/processes.ts";
+import {
+  waitForProcessExit,
+  commandLineOf,
+  findTopmost,
+  sendSignal,
+  sharesNamespace,
+} from "#lib/host/processes.ts";
 import { run } from "#lib/host/subprocess.ts";
 
 export interface RuntimeProcess {
@@ -46,7 +52,7 @@ export function networkNamespacesInUse(): Set<number> | undefined {
 
 /** Returns the PID of the containerd whose config.toml is in `dir`. */
 export function findDaemon(dir: string): number | undefined {
-  return processesOf(join(dir, "config.toml"))[0];
+  return findTopmost(processesOf(join(dir, "config.toml")));
 }
 
 export function findShims(socket: string): number[] {
@@ -89,9 +95,12 @@ export async function stopDaemon(dir: string): Promise<void> {
 }
 
 export async function killShims(socket: string): Promise<void> {
-  const shims = findShims(socket);
-  for (const pid of shims) sendSignal(pid, "SIGKILL");
-  await waitForProcessExit(() => shims.some(isAlive), exitTimeoutMs);
+  // Each round lists the shims again, because one may have forked before it was killed.
+  await waitForProcessExit(() => {
+    const shims = findShims(socket);
+    for (const pid of shims) sendSignal(pid, "SIGKILL");
+    return shims.length > 0;
+  }, exitTimeoutMs);
 }
 
 /**
