@@ -58,7 +58,7 @@ async function exhaustPrimary(app: Scenario): Promise<void> {
   await app.kubectl("delete pod sudden");
   await start(
     "leak",
-    "(head -c 500000000 /dev/zero; while head -c 5000000 /dev/zero; do sleep 1; done) | tail",
+    "(head -c 700000000 /dev/zero; while head -c 5000000 /dev/zero; do sleep 1; done) | tail",
   );
   await waitForPod("leak", ({ reason }) => reason === "Evicted");
   await app.kubectl("delete pod cpu leak");
