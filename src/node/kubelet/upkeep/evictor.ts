@@ -29,6 +29,8 @@ export interface EvictorOptions {
 }
 
 const cleanupTimeoutMs = 30_000;
+/** The shortest grace period, and one second for the runtime. */
+const runtimeStopMs = 2000;
 
 export class Evictor {
   readonly #context: AgentContext;
@@ -82,7 +84,7 @@ export class Evictor {
         this.#context.settings.current.evictionMaxPodGracePeriod,
       );
       if (!eviction) continue;
-      await this.#evict(eviction);
+      await this.#evict(eviction, { isUrgent: graceMs === 0 && pressureOf(signal) !== "DiskPressure" });
       return true;
     }
     return false;
@@ -106,14 +108,20 @@ export class Evictor {
     await this.#options.removeUnusedImages();
   }
 
-  async #evict(eviction: Eviction): Promise<void> {
-    const worker = this.#options.workers.get(eviction.pod.metadata.uid ?? "");
+  async #evict(eviction: Eviction, { isUrgent = false } = {}): Promise<void> {
+    const uid = eviction.pod.metadata.uid ?? "";
+    const worker = this.#options.workers.get(uid);
     if (!worker?.isRunning || this.#options.signal.aborted) return;
     this.#context.meter.podEvicted(eviction.signal);
     const deadlineMs = this.#context.clock.monotonicMs() + eviction.graceSeconds * 1000 + cleanupTimeoutMs;
     const progress = { isDone: false, deadlineMs };
     if (eviction.graceSeconds > 0) this.#softEviction = progress;
     const evicted = worker.evict(eviction).finally(() => (progress.isDone = true));
+    if (isUrgent) {
+      await unlessAborted(evicted, AbortSignal.timeout(runtimeStopMs)).catch(() => undefined);
+      // The runtime starts runc for each signal, which stalls or fails on a node that lacks memory or PIDs.
+      this.#context.cgroups.kill(uid);
+    }
     // Bound the wait, because a hard threshold may be reached during a long soft eviction.
     await unlessAborted(evicted, AbortSignal.timeout(cleanupTimeoutMs)).catch(() => undefined);
   }

@@ -14,15 +14,16 @@ function shortageOf(graceMs: number): Shortage {
   return { rule, available: 5, threshold: 10, sinceMs: 0 };
 }
 
-test("while an evicted pod is in its grace period, only a hard threshold evicts another", async () => {
+test("only a hard threshold evicts a pod during another's grace period, and kills it if the runtime stalls", async () => {
   const pods = ["a", "b", "c", "d"].map((uid) => podOf({ terminationGracePeriodSeconds: 120 }, { uid }));
   const evictions = new Map<string | undefined, () => void>();
+  const killed: string[] = [];
   let nowMs = 0;
   const context = {
     clock: { monotonicMs: () => nowMs },
     settings: new LiveSettings({ evictionMaxPodGracePeriod: 120 }),
     cache: { view: () => viewOf([]) },
-    cgroups: { taskCount: async () => 1 },
+    cgroups: { taskCount: async () => 1, kill: (uid: string) => killed.push(uid) },
     meter: { podEvicted() {} },
   };
   const workers = {
@@ -44,6 +45,8 @@ test("while an evicted pod is in its grace period, only a hard threshold evicts 
   };
 
   assert.deepEqual([await evicts(soft), await evicts(soft), await evicts(hard)], [true, false, true]);
+  await until(() => killed.length > 0, "the kill");
+  assert.deepEqual(killed, ["b"]);
   evictions.get("a")!();
   await new Promise(setImmediate);
   assert.deepEqual([await evicts(soft), await evicts(soft)], [true, false]);
