@@ -2,10 +2,9 @@
  * Identifies processes across runs of the `lab` command. PIDs are reused, so a process is identified by its PID and its
  * start time.
  */
-import { readFileSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { waitUntil } from "#lib/async/wait.ts";
-import { hasCode } from "#lib/base/errors.ts";
-import { sendSignal } from "#lib/host/processes.ts";
+import { readStat, sendSignal } from "#lib/host/processes.ts";
 
 export interface ProcessId {
   pid: number;
@@ -16,7 +15,7 @@ export interface ProcessId {
 /** Returns undefined if the process does not exist or is a zombie. */
 export function identifyProcess(pid: number): ProcessId | undefined {
   const stat = readStat(pid);
-  return stat === undefined || stat.state === "Z" ? undefined : { pid, startTicks: stat.startTicks };
+  return stat && { pid, startTicks: stat.startTicks };
 }
 
 export function isAlive(process: ProcessId | undefined): process is ProcessId {
@@ -44,7 +43,7 @@ export function childrenOf(parent: number): ProcessId[] {
     const pid = Number(entry);
     if (!Number.isInteger(pid)) continue;
     const stat = readStat(pid);
-    if (stat?.parent === parent && stat.state !== "Z") children.push({ pid, startTicks: stat.startTicks });
+    if (stat?.parent === parent) children.push({ pid, startTicks: stat.startTicks });
   }
   return children;
 }
@@ -52,26 +51,4 @@ export function childrenOf(parent: number): ProcessId[] {
 /** Returns the process name, which has at most 15 characters (proc(5), comm). */
 export function programName(pid: number): string {
   return readStat(pid)?.name ?? "";
-}
-
-function readStat(
-  pid: number,
-): { name: string; state: string; parent: number; startTicks: number } | undefined {
-  let text: string;
-  try {
-    text = readFileSync(`/proc/${pid}/stat`, "utf8");
-  } catch (error) {
-    // The process has exited, or /proc hides it from this user.
-    if (hasCode(error, "ENOENT", "ESRCH", "EPERM", "EACCES")) return undefined;
-    throw error;
-  }
-  // The name is enclosed in parentheses and may itself contain any character.
-  const close = text.lastIndexOf(")");
-  const fields = text.slice(close + 2).split(" ");
-  return {
-    name: text.slice(text.indexOf("(") + 1, close),
-    state: fields[0]!,
-    parent: Number(fields[1]),
-    startTicks: Number(fields[19]),
-  };
 }

@@ -3,6 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import * as v from "valibot";
 import { version } from "#lib/base/version.ts";
 import { parseJson } from "#lib/base/validate.ts";
+import { readStat } from "./processes.ts";
 
 export interface NodeProcess {
   pid: number;
@@ -42,11 +43,5 @@ export function bootId(): string {
 }
 
 function startTicks(pid: number): string | undefined {
-  try {
-    const text = readFileSync(`/proc/${pid}/stat`, "utf8");
-    const fields = text.slice(text.lastIndexOf(")") + 2).split(" ");
-    return fields[0] === "Z" ? undefined : fields[19];
-  } catch {
-    return undefined;
-  }
+  return readStat(pid)?.startTicks.toString();
 }

@@ -27,17 +27,30 @@ function readNulSeparated(pid: number, file: string): string[] {
 /** Picks a daemon from the processes with its command line, which a forked child keeps until it sets its own. */
 export function findTopmost(pids: readonly number[]): number | undefined {
   return pids.find((pid) => {
-    const parent = parentOf(pid);
+    const parent = readStat(pid)?.parent;
     return parent !== undefined && !pids.includes(parent);
   });
 }
 
-function parentOf(pid: number): number | undefined {
+/** Returns undefined if the process has exited, even if it is still a zombie. `startTicks` counts from the boot. */
+export function readStat(pid: number): { name: string; parent: number; startTicks: number } | undefined {
+  let text: string;
   try {
-    return Number(/^PPid:\s*(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
-  } catch {
-    return undefined;
+    text = readFileSync(`/proc/${pid}/stat`, "utf8");
+  } catch (error) {
+    // The process has exited, or /proc hides it from this user.
+    if (hasCode(error, "ENOENT", "ESRCH", "EPERM", "EACCES")) return undefined;
+    throw error;
   }
+  // The name is enclosed in parentheses and may itself contain any character.
+  const close = text.lastIndexOf(")");
+  const fields = text.slice(close + 2).split(" ");
+  if (fields[0] === "Z") return undefined;
+  return {
+    name: text.slice(text.indexOf("(") + 1, close),
+    parent: Number(fields[1]),
+    startTicks: Number(fields[19]),
+  };
 }
 
 /** Checks whether the process shares a namespace with this one. Returns undefined if the namespace cannot be read. */
