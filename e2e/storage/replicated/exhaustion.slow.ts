@@ -48,7 +48,7 @@ async function exhaustPrimary(app: Scenario): Promise<void> {
 
   await start("cpu", "for i in 1 2 3 4; do while :; do :; done & done; wait");
   await waitForPod("cpu", ({ phase }) => phase === "Running");
-  // The kernel usually kills this one between two checks of the eviction signals.
+  // On a fast machine, the kernel kills this one between two checks of the eviction signals.
   await start("sudden", "tail /dev/zero");
   await waitForPod(
     "sudden",

@@ -26,9 +26,18 @@ export interface PressureState {
   shortages: readonly Shortage[];
   /** When each pressure condition was last observed. */
   lastObservedAtMs: Readonly<Partial<Record<Pressure, number>>>;
+  /** How much more memory can be used before a hard threshold is met. */
+  memoryHeadroomBytes: number;
 }
 
-export const initialPressureState: PressureState = { shortages: [], lastObservedAtMs: {} };
+export const initialPressureState: PressureState = {
+  shortages: [],
+  lastObservedAtMs: {},
+  memoryHeadroomBytes: Infinity,
+};
+
+const assumedGrowthBytesPerMs = 100_000;
+const shortestCheckIntervalMs = 500;
 
 export function pressureOf(signal: Signal): Pressure {
   if (signal === "pid.available") return "PIDPressure";
@@ -54,7 +63,25 @@ export function nextPressureState(
       : [];
   });
   const observedNow = Object.fromEntries(shortages.map(({ rule }) => [pressureOf(rule.signal), nowMs]));
-  return { shortages, lastObservedAtMs: { ...before.lastObservedAtMs, ...observedNow } };
+  const headrooms = rules.flatMap(({ signal, threshold, graceMs }) => {
+    const observed = pressureOf(signal) === "MemoryPressure" && graceMs === 0 && observations[signal];
+    return observed ? observed.available - amountOf(threshold, observed.capacity) : [];
+  });
+  return {
+    shortages,
+    lastObservedAtMs: { ...before.lastObservedAtMs, ...observedNow },
+    memoryHeadroomBytes: Math.min(...headrooms),
+  };
+}
+
+/**
+ * Returns the longest safe wait for the next check. A node that runs out of memory between two checks drops its own code
+ * from the page cache, and can stall for a minute before the kernel kills a process.
+ */
+export function checkWithinMs({ shortages, memoryHeadroomBytes }: PressureState): number {
+  // Each check may evict a pod for its disk space, which becomes free only some time later.
+  if (shortages.some(({ rule }) => pressureOf(rule.signal) === "DiskPressure")) return Infinity;
+  return Math.max(shortestCheckIntervalMs, memoryHeadroomBytes / assumedGrowthBytesPerMs);
 }
 
 /**

@@ -10,6 +10,7 @@ import { canBePulledAgain, unusedImages } from "./image-gc.ts";
 import { container, podOf } from "./pod-fixture.test-support.ts";
 import {
   dueShortages,
+  checkWithinMs,
   nextPressureState,
   initialPressureState,
   pressureOf,
@@ -98,6 +99,19 @@ test("a soft threshold honors its grace period, minimum reclaim and transition p
     [5, 60, -1].map((maxSeconds) => selectEviction(state.shortages[0]!, consumers, maxSeconds)?.graceSeconds),
     [5, 20, 20],
   );
+});
+
+test("checks become more frequent as memory runs low, unless disk space is short too", () => {
+  const { rules } = upkeepSettings(
+    settingsOf({ evictionHard: { "memory.available": "100M", "nodefs.available": "1G" } }),
+  );
+  const waitAt = (memoryMb: number, others: SignalObservations = {}) => {
+    const left = { "memory.available": { available: memoryMb * 1e6, capacity: 8e9 }, ...others };
+    return checkWithinMs(nextPressureState(initialPressureState, rules, left, 0));
+  };
+  assert.deepEqual([waitAt(1100), waitAt(300), waitAt(110), waitAt(0)], [10_000, 2000, 500, 500]);
+  assert.equal(waitAt(1100, { "allocatableMemory.available": { available: 2e8, capacity: 7e9 } }), 1000);
+  assert.equal(waitAt(300, { "nodefs.available": { available: 0, capacity: 8e9 } }), Infinity);
 });
 
 test("a pod is evicted for exceeding a volume, pod or container storage limit", () => {

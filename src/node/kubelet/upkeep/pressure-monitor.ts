@@ -3,7 +3,13 @@ import { stat } from "node:fs/promises";
 import type { AgentContext } from "../context.ts";
 import { readDiskSignals, readSignals } from "../node/machine.ts";
 import { reservedBy } from "../plan/allocatable.ts";
-import { dueShortages, nextPressureState, initialPressureState, pressuresOf } from "../plan/pressure.ts";
+import {
+  checkWithinMs,
+  dueShortages,
+  nextPressureState,
+  initialPressureState,
+  pressuresOf,
+} from "../plan/pressure.ts";
 import type { Pressure, Shortage, SignalObservations } from "../plan/pressure.ts";
 import { upkeepSettings } from "../plan/upkeep-settings.ts";
 import type { EvictionRule, UpkeepSettings } from "../plan/upkeep-settings.ts";
@@ -50,6 +56,11 @@ export class PressureMonitor {
   /** The time since the last check. */
   get ageMs(): number {
     return this.#context.clock.monotonicMs() - this.#checkedAtMs;
+  }
+
+  /** The longest safe wait for the next check. */
+  get checkWithinMs(): number {
+    return this.#options.switches.evicts ? checkWithinMs(this.#state) : Infinity;
   }
 
   get hasImageDisk(): boolean {

@@ -50,6 +50,7 @@ export class Upkeep {
   readonly #warned = new Map<string, string>();
   #enforced: AgentSettings | undefined;
   #collectedAtMs = -Infinity;
+  #measuredAtMs = -Infinity;
 
   constructor(context: AgentContext, options: UpkeepOptions) {
     this.#context = context;
@@ -99,7 +100,7 @@ export class Upkeep {
     const { clock, settings } = this.#context;
     this.#repeat(
       "reclaim node resources",
-      () => this.#options.intervalMs,
+      () => Math.min(this.#options.intervalMs, this.#monitor.checkWithinMs),
       () => this.#syncEviction(),
     );
     this.#repeat(
@@ -158,6 +159,10 @@ export class Upkeep {
     await this.enforce();
     // Evict the next pod immediately while the pressure lasts.
     while (await this.#reclaim());
+    // Measuring the pods' storage is too costly for the extra checks of a node that is low on memory.
+    const nowMs = this.#context.clock.monotonicMs();
+    if (nowMs - this.#measuredAtMs < this.#options.intervalMs) return;
+    this.#measuredAtMs = nowMs;
     await this.#evictor.enforceLimits();
   }
 
