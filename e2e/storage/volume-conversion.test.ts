@@ -13,6 +13,7 @@ import type { Tools } from "#storage/local/node/tools.ts";
 import type { Placement } from "#storage/local/plan/calls.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
 import { must, skipUnlessRoot as skip } from "../harness/harness.ts";
+import { removeWithMounts } from "./loop-mounts.ts";
 
 /** Creates the volume "a" with one file. */
 async function setUp(t: TestContext, parameters: Partial<Placement>) {
@@ -28,10 +29,7 @@ async function setUp(t: TestContext, parameters: Partial<Placement>) {
     return started;
   }
   const store = await start();
-  t.after(async () => {
-    await store.closeAll(() => true).finally(() => must("umount", ["--recursive", disk]));
-    fs.rmSync(top, { recursive: true });
-  });
+  t.after(() => store.closeAll(() => true).finally(() => removeWithMounts(top)));
   const placement: Placement = { fsType: "ext4", overcommit: 1, ...parameters };
   await store.create({ id: "a", owner: "a", sizeBytes: 16 * mebibyte, isBlock: false, placement });
   const file = join(await store.open("a", false, []), "file");

@@ -1,7 +1,7 @@
 /** Tests that no failure during a snapshot leaves the volume's file system frozen. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import type { TestContext } from "node:test";
@@ -16,6 +16,7 @@ import { hostTools } from "#storage/local/node/tools.ts";
 import type { Tools } from "#storage/local/node/tools.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
 import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { removeWithMounts, waitForLoopDevices } from "./loop-mounts.ts";
 
 const skip = skipUnlessRoot || (!findExecutable("mkfs.ext4") && needs.debianPackages);
 
@@ -24,7 +25,7 @@ async function freeze(t: TestContext) {
   const dataDir = mkdtempSync("/var/lib/volume-freezing-");
   const cleanup = new AsyncDisposableStack();
   t.after(() => cleanup.disposeAsync());
-  cleanup.defer(() => removeDataDir(dataDir));
+  cleanup.defer(() => removeWithMounts(dataDir));
   const [requested, result] = [Promise.withResolvers<string[]>(), Promise.withResolvers<string>()];
   const tools: Tools = {
     ...hostTools,
@@ -64,24 +65,6 @@ async function freeze(t: TestContext) {
   }
   assert.ok(!(await isThawed()));
   return { dataDir, snapshot, copyPid, kill, isThawed, fail: result.reject };
-}
-
-/**
- * Does not rely on the store, which may be what has failed. A file system that is unmounted while it is frozen keeps its
- * loop device.
- */
-async function removeDataDir(dataDir: string): Promise<void> {
-  const mountPoints = (await must("findmnt", ["--list", "--noheadings", "--output=TARGET"])).split("\n");
-  for (const path of mountPoints.filter((each) => each.startsWith(`${dataDir}/`))) {
-    await run("fsfreeze", ["--unfreeze", path]);
-    await must("umount", ["--lazy", path]);
-  }
-  rmSync(dataDir, { recursive: true });
-  await waitForLoopDevices(dataDir);
-}
-
-async function waitForLoopDevices(dataDir: string): Promise<void> {
-  await waitFor("the loop devices to be freed", async () => !(await must("losetup", [])).includes(dataDir));
 }
 
 describe("a frozen volume is thawed", { skip }, () => {

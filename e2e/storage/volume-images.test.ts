@@ -13,6 +13,7 @@ import { VolumeStore } from "#storage/local/node/store.ts";
 import type { NewVolume, Placement } from "#storage/local/plan/calls.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
 import { must, run, skipUnlessRoot } from "../harness/harness.ts";
+import { removeWithMounts, waitForLoopDevices } from "./loop-mounts.ts";
 
 const skip = skipUnlessRoot || (!["mkfs.ext4", "mkfs.xfs"].every(findExecutable) && needs.debianPackages);
 
@@ -26,11 +27,7 @@ async function setUp(t: TestContext, hostType: Placement["fsType"], hostSize: st
     return started;
   };
   const store = await start();
-  t.after(async () => {
-    await store.closeAll(() => true);
-    await run("umount", [disk]);
-    fs.rmSync(top, { recursive: true });
-  });
+  t.after(() => store.closeAll(() => true).finally(() => removeWithMounts(top)));
   fs.mkdirSync(disk);
   await must("truncate", ["-s", hostSize, `${disk}.img`]);
   await must(`mkfs.${hostType}`, ["-q", ...(hostType === "ext4" ? ["-m0"] : []), `${disk}.img`]);
@@ -57,6 +54,8 @@ async function setUp(t: TestContext, hostType: Placement["fsType"], hostSize: st
         placement: { ...placement, ...parameters },
         ...more,
       }),
+    /** The store neither checks nor resizes offline a file system whose device still exists. */
+    release: (id: string) => store.close(id).then(() => waitForLoopDevices(imageOf(id))),
     isReserved: (id: string) => fs.statSync(imageOf(id)).blocks * 512 >= fs.statSync(imageOf(id)).size,
     fillDisk: async () => {
       await run("fallocate", ["-l", String(freeBytes(disk) - mebibyte), join(disk, "filler")]);
@@ -90,7 +89,7 @@ describe("volume images", { skip }, () => {
     ["xfs", 300, 301, 8192],
   ] as const)
     test(`${fsType} holds what was requested, and little more, at ${sizes.join(", then ")} MiB`, async (t) => {
-      const { store, create, isReserved } = await setUp(t, "ext4", "24G");
+      const { store, create, release, isReserved } = await setUp(t, "ext4", "24G");
       await create("one", sizes[0], { fsType });
       for (const size of sizes) {
         assert.equal((await store.grow("one", size * mebibyte)).sizeBytes, size * mebibyte);
@@ -100,7 +99,7 @@ describe("volume images", { skip }, () => {
         assert.ok(free >= size && free < size * 1.05 + 1, `${free} MiB for ${size}`);
         await must("fallocate", ["-l", `${size}M`, join(data, "file")]);
         fs.rmSync(join(data, "file"));
-        await store.close("one");
+        await release("one");
       }
     });
 
@@ -197,7 +196,7 @@ describe("volume images", { skip }, () => {
   });
 
   test("a file system is repaired before it is mounted, or rejected if the repair is not safe", async (t) => {
-    const { store, create, imageOf } = await setUp(t, "ext4", "64M");
+    const { store, create, release, imageOf } = await setUp(t, "ext4", "64M");
     const corrupt = async (command: string) => {
       for (const each of [command, "ssv state 2"]) await must("debugfs", ["-w", "-R", each, imageOf("one")]);
     };
@@ -205,14 +204,14 @@ describe("volume images", { skip }, () => {
     await corrupt("sif data links_count 7");
     assert.equal(fs.statSync(await store.open("one", false, ["ro"])).nlink, 2);
     assert.equal(await store.checkHealth("one", ["ro"]), undefined);
-    await store.close("one");
+    await release("one");
     await corrupt("clri <2>");
     await assert.rejects(store.open("one", false, []), /check failed: .* run "e2fsck -fy .*one\/image"/);
   });
 
   for (const fsType of ["ext4", "xfs"] as const)
     test(`a failed ${fsType} is reported, and works again after the next mount`, async (t) => {
-      const { store, create, imageOf } = await setUp(t, "ext4", "1G");
+      const { store, create, release, imageOf } = await setUp(t, "ext4", "1G");
       await create("one", 8, { fsType });
       const data = await store.open("one", false, []);
       await overwrite(data, 1);
@@ -220,7 +219,7 @@ describe("volume images", { skip }, () => {
       else await run("mount", ["-o", "remount,abort", dirname(data)]);
       await assert.rejects(overwrite(data, 1));
       assert.equal((await store.checkHealth("one", []))?.type, "VolumeReadOnly");
-      await store.close("one");
+      await release("one");
       await store.open("one", false, []);
       assert.equal(fs.statSync(join(data, "file")).size, mebibyte);
       await overwrite(data, 2);
@@ -291,14 +290,15 @@ for (const keepForMs of [0, 3_600_000])
     `a power cut does not undo a volume's ${keepForMs ? "move to the trash" : "removal"}`,
     { skip },
     async (t) => {
-      const { store, start, create, disk, imageOf } = await setUp(t, "ext4", "64M");
+      const { store, start, create, release, disk, imageOf } = await setUp(t, "ext4", "64M");
       await create("one", 8);
       await store.open("one", false, []);
       await must("sync", ["-f", disk]);
-      await store.close("one");
+      await release("one");
       await store.remove("one", keepForMs);
       await shutDownImage(`${disk}.img`, disk);
       await must("umount", [disk]);
+      await waitForLoopDevices(`${disk}.img`);
       await must("mount", ["-o", "loop", `${disk}.img`, disk]);
       await (await start()).trash.purge("one");
       assert.ok(!fs.existsSync(imageOf("one")));

@@ -14,6 +14,7 @@ import type { Volume } from "#storage/local/node/volume-records.ts";
 import { allocateMetadata, withLoopDevices } from "#storage/replication/node/copy-files.ts";
 import { firstSectorBytes } from "#storage/replication/node/sectors.ts";
 import { must, skipUnlessRoot } from "../harness/harness.ts";
+import { waitForLoopDevices } from "./loop-mounts.ts";
 
 const skip = skipUnlessRoot || (!["mkfs.ext4", "mkfs.xfs"].every(findExecutable) && needs.debianPackages);
 /** The formats of releases up to 0.3.0. */
@@ -61,6 +62,8 @@ async function attachAndMount(volume: Volume): Promise<string> {
     await must("sh", ["-ec", script, "sh", device, join(volume.directory, "test")]);
     columns = await must("losetup", ["--noheadings", "--raw", "--output", "LOG-SEC,DIO", device]);
   });
+  // The next attachment would reuse a remaining device, with its settings.
+  await waitForLoopDevices(volume.directory);
   const [sectorBytes, direct] = columns.trim().split(" ");
   const isSynchronous = /^\S*S/.test(await must("lsattr", [imageOf(volume)]));
   return `${sectorBytes} ${direct === "1" ? "direct" : isSynchronous ? "synchronous" : "cached"}`;

@@ -1,7 +1,7 @@
 /** Tests how volume data leaves and enters a node, on real file systems and without a cluster. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
@@ -16,7 +16,8 @@ import type { Placement } from "#storage/local/plan/calls.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
 import { transferProtocol, volumeStreams } from "#storage/backup/on-demand.ts";
 import { exportVolume, importVolume } from "#storage/backup/transfer/client.ts";
-import { must, python, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { must, python, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { removeWithMounts } from "./loop-mounts.ts";
 
 const skip =
   skipUnlessRoot || (!["mkfs.ext4", "mkfs.xfs", "python3"].every(findExecutable) && needs.debianPackages);
@@ -58,9 +59,7 @@ async function setUp(t: TestContext) {
   await once(server, "listening");
   t.after(async () => {
     server.close();
-    await store.closeAll(() => true);
-    await run("umount", [join(top, "small")]);
-    rmSync(top, { recursive: true });
+    await store.closeAll(() => true).finally(() => removeWithMounts(top));
   });
   const peer = { name: "n1", connect: async () => connect(join(top, "socket")) };
   return {
