@@ -39,6 +39,15 @@ for (const diskSectorBytes of [512, 4096])
     }
   });
 
+test("no write is cached if the local volume's loop device still exists", { skip }, async (t) => {
+  const store = await storeOnDisk(t, 512);
+  const placement = { fsType: "ext4", overcommit: 1 } as const;
+  await store.create({ id: "one", owner: "", placement, sizeBytes: 1, isBlock: false });
+  const volume = await store.get("one");
+  await must("losetup", ["--find", imageOf(volume)]);
+  assert.equal(await attachAndMount(volume), "512 synchronous");
+});
+
 async function storeOnDisk(t: TestContext, sectorBytes: number): Promise<VolumeStore> {
   const top = fs.mkdtempSync("/var/lib/volume-sectors-");
   const [image, directory] = [join(top, "image"), join(top, "disk")];

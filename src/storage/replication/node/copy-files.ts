@@ -1,9 +1,10 @@
 /** Manages the files that a copy has besides its image: the saved state, and DRBD's metadata. */
 import { readFile, stat, writeFile } from "node:fs/promises";
+import { basename } from "node:path";
 import * as v from "valibot";
 import { hasCode } from "#lib/base/errors.ts";
 import { parseJson } from "#lib/base/validate.ts";
-import { writeFileAtomic } from "#lib/host/files.ts";
+import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import { flushPath } from "#lib/host/flush.ts";
 import { disableDiscards } from "#lib/host/loop-discards.ts";
 import { createLoopNodes } from "#lib/host/loop-nodes.ts";
@@ -79,11 +80,18 @@ export async function withLoopDevices(
     const diskSectorBytes = sectorBytesOf(metadata)!;
     const sectorBytes = await chooseSectorBytes(volume, diskSectorBytes);
     const isDirect = sectorBytes >= diskSectorBytes;
-    // DRBD assumes that flushing its metadata also flushes earlier data, so none may wait in the page cache.
-    if (!isDirect) await run("chattr", ["+S", imageOf(volume)]);
     const options = [`--sector-size=${sectorBytes}`, `--direct-io=${isDirect ? "on" : "off"}`];
-    await use(await attach(imageOf(volume), ...options), metadata);
+    const data = await attach(imageOf(volume), ...options);
+    // losetup ignores the options if the image still has a device, such as that of the former local volume.
+    const isBuffered = !isDirect || (usesDirectIo(metadata) && !usesDirectIo(data));
+    // DRBD assumes that flushing its metadata also flushes earlier data, so none may wait in the page cache.
+    if (isBuffered) await run("chattr", ["+S", imageOf(volume)]);
+    await use(data, metadata);
   } finally {
     if (devices.length > 0) await run("losetup", ["--detach", ...devices]);
   }
+}
+
+function usesDirectIo(loopDevice: string): boolean {
+  return Number(readIfExists(`/sys/block/${basename(loopDevice)}/loop/dio`)) === 1;
 }
