@@ -26,7 +26,9 @@ const recorded = () => parse(readFileSync(recordingPath, "utf8")) as Record<stri
 
 async function runScenario(node: ScratchNode, kubeletDir: string, name: string): Promise<unknown> {
   await using fixture = new VolumeFixture(node, kubeletDir, name);
-  return normalized(await volumeScenarios[name]!(fixture), kubeletDir);
+  const outcome = normalized(await volumeScenarios[name]!(fixture), kubeletDir);
+  await fixture.released();
+  return outcome;
 }
 
 test(
@@ -65,6 +67,7 @@ describe("volume plugins", { skip: missingContainers }, () => {
       test(title, async () => {
         await using fixture = new VolumeFixture(node, kubeletDir, `case-${++count}`);
         await body(fixture);
+        await fixture.released();
       });
   };
 

@@ -9,8 +9,10 @@ import { nodes, pods, serviceAccounts } from "#node/kubelet/types.ts";
 import type { Node, Pod } from "#node/kubelet/types.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { VolumeLayout } from "#node/volumes/layout.ts";
 import { claims, csiDrivers, csiNodes, persistentVolumes, ignoreNotFound } from "#node/volumes/objects.ts";
 import type { Claim, CsiNode } from "#node/volumes/objects.ts";
+import { readRecords } from "#node/volumes/records.ts";
 import { must, waitFor } from "../../harness/harness.ts";
 import { nodeName } from "../../node/pods/scratch-node.ts";
 import type { ScratchNode } from "../../node/pods/scratch-node.ts";
@@ -189,6 +191,14 @@ export class VolumeFixture implements AsyncDisposable {
   async inUse(): Promise<string[]> {
     const { status } = await this.client.get<Node>(nodes, undefined, nodeName);
     return (status?.volumesInUse ?? []).filter((each) => each.includes(`/${this.name}^`));
+  }
+
+  /** A kubelet unstages a volume after its pod is gone, and retries for ever if the driver closes before it responds. */
+  async released(): Promise<void> {
+    const { records } = new VolumeLayout(this.kubeletDir, join(this.node.directory, "agent"));
+    await waitFor(`the kubelet has released the volumes of ${this.name}`, async () =>
+      (await readRecords(records)).every(({ uniqueName }) => !uniqueName.includes(`/${this.name}^`)),
+    );
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
