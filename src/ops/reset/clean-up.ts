@@ -7,7 +7,7 @@ import type { Dirent } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { Cgroups, podsCgroup } from "#node/kubelet/cgroups.ts";
-import { runtimeProcesses } from "#node/kubelet/containerd/processes.ts";
+import { otherRuntimeProcesses } from "#node/kubelet/containerd/processes.ts";
 import { removeCpuManagerState } from "#node/kubelet/hardware/cpu-manager-state.ts";
 import { ignoreErrorCodes } from "#lib/host/pinned.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
@@ -28,6 +28,7 @@ import { removeWithMounts, unmountBelow } from "#node/volumes/mounts.ts";
 import { removePluginSockets, cleanUpVolumes } from "#node/volumes/cleanup.ts";
 import { keyPath } from "#network/wireguard/keys.ts";
 import { removeMesh } from "#network/wireguard/mesh.ts";
+import type { NodePaths } from "#cluster/state/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { StandardContainerdPaths } from "#ops/service/containerd-paths.ts";
 import { removeCrictlConfig } from "#ops/service/crictl-config.ts";
@@ -67,7 +68,7 @@ export async function cleanUp(
   // Skip the network cleanup if the node never set up its network.
   const hasWireGuard = existsSync(keyPath(dataDir));
   if (hasWireGuard || [paths.cniData, paths.cniConf, paths.lentPlugins].some((path) => existsSync(path))) {
-    const other = findNodeSharing("net");
+    const other = findNodeSharing(paths, "net");
     if (other === undefined) {
       await runBestEffort("releasing load balancer addresses", report, removeBalancer);
       if (hasWireGuard) await runBestEffort("removing the WireGuard interface", report, removeMesh);
@@ -77,12 +78,13 @@ export async function cleanUp(
     } else report(`keeping network interfaces and rules for the node in ${other}`);
   }
   await runBestEffort("removing CNI files", report, () => releaseStandardDirectories(paths));
-  if (existsSync(paths.agent)) await runBestEffort("removing cgroups", report, () => removeCgroups(uids));
+  if (existsSync(paths.agent))
+    await runBestEffort("removing cgroups", report, () => removeCgroups(paths, uids));
   await runBestEffort("removing logs", report, () => removeLogsExcept(agentPaths, () => false));
   await runBestEffort("removing pod directories", report, () => new PodDirectories(agentPaths).removeAll());
   const layout = new VolumeLayout(hostKubeletDir, paths.agent);
   await runBestEffort("unmounting volumes", report, () => cleanUpVolumes(layout));
-  if (findNodeSharing("mnt") === undefined) {
+  if (findNodeSharing(paths, "mnt") === undefined) {
     await runBestEffort("removing host settings", report, removeHostSettings);
     await runBestEffort("removing directories", report, () =>
       removePluginSockets(layout).then(removeSharedDirectories),
@@ -102,16 +104,16 @@ async function removeSharedDirectories(): Promise<void> {
     await rmdir(path).catch(ignoreErrorCodes("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY", "EROFS"));
 }
 
-async function removeCgroups(uids: readonly string[]): Promise<void> {
+async function removeCgroups(paths: NodePaths, uids: readonly string[]): Promise<void> {
   const cgroups = new Cgroups(podsCgroup);
   const isDestroyed = await Promise.all(uids.map((uid) => cgroups.destroy(uid)));
-  if (findNodeSharing("cgroup") === undefined) await cgroups.removeAll();
+  if (findNodeSharing(paths, "cgroup") === undefined) await cgroups.removeAll();
   if (isDestroyed.includes(false)) throw new Error("a pod's process was killed but has not exited");
 }
 
-/** Returns the data directory of a node whose containerd or pods still run in this process's Linux namespace. */
-function findNodeSharing(namespace: "net" | "cgroup" | "mnt"): string | undefined {
-  return runtimeProcesses()
+/** Returns the data directory of another node whose containerd or pods still run in this process's Linux namespace. */
+function findNodeSharing(paths: NodePaths, namespace: "net" | "cgroup" | "mnt"): string | undefined {
+  return otherRuntimeProcesses(paths.containerd, paths.containerdSocket)
     .filter(({ pid }) => sharesNamespace(pid, namespace))
     .map(({ path }) => dirname(dirname(path)))
     .find((directory) => existsSync(join(directory, "node.json")));

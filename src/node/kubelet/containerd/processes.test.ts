@@ -25,3 +25,9 @@ test("a process that a shim forks while the shims are killed is killed too", { s
   const remaining = 'await processes.killShims("/node/sock").then(() => processes.findShims("/node/sock"))';
   assert.equal(evaluateBeside(script, "-address /node/sock", remaining), "[]");
 });
+
+test("a node's own daemon and shims are not taken for those of another node", { skip }, () => {
+  const others = `["/node", "/other"].map((dir) => processes.otherRuntimeProcesses(dir, dir + "/sock").length)`;
+  for (const flags of ["--config /node/config.toml", "-address /node/sock"])
+    assert.equal(evaluateBeside("echo; kill -STOP $$", flags, others), "[0,1]");
+});

@@ -38,6 +38,13 @@ export function runtimeProcesses(): RuntimeProcess[] {
     });
 }
 
+/** Omits the daemon whose config.toml is in `dir`, and the shims of `socket`. */
+export function otherRuntimeProcesses(dir: string, socket: string): RuntimeProcess[] {
+  return runtimeProcesses().filter(
+    (each) => !belongsTo(each, join(dir, "config.toml")) && !belongsTo(each, socket),
+  );
+}
+
 /** Returns the inodes of network namespaces that contain a process, or undefined if a process cannot be inspected. */
 export function networkNamespacesInUse(): Set<number> | undefined {
   const inodes = new Set<number>();
@@ -112,14 +119,17 @@ export async function deleteContainer(id: string, timeoutMs = exitTimeoutMs): Pr
   await run(findExecutable("runc") ?? "runc", args, { timeoutMs });
 }
 
-/** Excludes processes that see a different file at this path, such as those in a container or in `trivet lab`. */
 function processesOf(path: string): number[] {
   return runtimeProcesses()
-    .filter((each) => canonicalPath(each.path) === canonicalPath(path))
-    .map(({ pid }) => pid)
-    .filter(
-      (pid) => sharesNamespace(pid, "mnt") === true || seesSameDirectory(pid, dirname(canonicalPath(path))),
-    );
+    .filter((each) => belongsTo(each, path))
+    .map(({ pid }) => pid);
+}
+
+/** False for a process that sees a different file at this path, such as one in a container or in `trivet lab`. */
+function belongsTo({ pid, path }: RuntimeProcess, ownPath: string): boolean {
+  const canonical = canonicalPath(ownPath);
+  if (canonicalPath(path) !== canonical) return false;
+  return sharesNamespace(pid, "mnt") === true || seesSameDirectory(pid, dirname(canonical));
 }
 
 function seesSameDirectory(pid: number, directory: string): boolean {
