@@ -255,6 +255,8 @@ taints: [gpu=a100:NoSchedule]
     );
     edit("n2", "name: other", "taints: [late:NoSchedule]\ntls-sans: [late.test]");
     assert.match(await trivet("n2", "up"), /\+ etcd-api: 12379/);
+    await assert.rejects(trivet("n2", "up", "--etcd-api", "10250"), /port 10250 is in use/);
+    assert.match(await trivet("n2", "up", "--etcd-api"), /Trivet is up/);
     // A mistyped address leaves the node running.
     await assert.rejects(trivet("n2", "restart", "--address", "10.0.0"), /--address takes an IPv4 address/);
     assert.match(JSON.parse(await trivet("n2", "status", "--format", "json")).etcdApi, /:12379$/);

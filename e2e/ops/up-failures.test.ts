@@ -81,6 +81,7 @@ test("up reports a port that is in use", options, async () => {
   try {
     await new Promise((resolve) => holder.stdout.once("data", resolve));
     assertFails(await trivet("up"), 72, /port 16443 \(api\) is in use/);
+    assertFails(await trivet("up", "--api-port", "6443", "--etcd-api", "16443"), 72, /port 16443 is in use/);
     assert.equal(existsSync(dataDir), false);
   } finally {
     holder.kill("SIGKILL");

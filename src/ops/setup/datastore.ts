@@ -1,11 +1,12 @@
 /** Stores the etcd settings in node.json: an external etcd as the datastore, and the built-in datastore's etcd API. */
 import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync } from "node:fs";
-import { errorCode } from "#lib/base/errors.ts";
+import { errorCode, FatalError } from "#lib/base/errors.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import { writeIdentity } from "#cluster/state/identity.ts";
 import { MissingFileError } from "#kube/config-file/input-file.ts";
 import { type Settings, settings } from "#ops/config/settings.ts";
+import { portProblem } from "#ops/service/preflight.ts";
 
 /** Returns the external etcd, which joining nodes inherit. Throws if the settings conflict or a file is invalid. */
 export function declaredDatastore(values: Settings): DatastoreSettings | undefined {
@@ -33,6 +34,12 @@ export function saveDatastore(
   const changed = { ...identity, settings: { ...identity.settings, datastore } };
   writeIdentity(dataDir, changed);
   return changed;
+}
+
+/** Rejects a new port on which the node could not listen at its next start. */
+export async function checkEtcdApiPort(port?: number | false, identity?: NodeIdentity): Promise<void> {
+  if (port && port !== identity?.settings.etcdApiPort && (await portProblem(port, "etcd API")))
+    throw new FatalError("portTaken", `etcd-api: port ${port} is in use; nothing was changed`);
 }
 
 /** Saves the port, or false to disable the API, for the node's next start. Returns `identity` if nothing changes. */

@@ -13,7 +13,13 @@ import { defaultTimeoutSeconds } from "#ops/config/settings.ts";
 import type { SettingsInput } from "#ops/config/sources.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { apiEndpoint } from "#cluster/state/settings/values.ts";
-import { canCorrectDatastore, declaredDatastore, saveDatastore, saveEtcdApiPort } from "./datastore.ts";
+import {
+  canCorrectDatastore,
+  checkEtcdApiPort,
+  declaredDatastore,
+  saveDatastore,
+  saveEtcdApiPort,
+} from "./datastore.ts";
 import { ignoredFlagWarnings } from "./ignored-flags.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { requireFreePort } from "#ops/service/preflight.ts";
@@ -79,6 +85,7 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
   const isJoining = endpoints.length > 0;
   const plan = planSetup(input, run, { role, isJoining });
   for (const check of plan.fileChecks) await check();
+  if (role === "control-plane") await checkEtcdApiPort(input.all["etcd-api"]);
   run.onPlan(plan, true);
   if (run.dryRun) return { kind: "would-create", name: node.name, role, endpoints };
   // A joining node learns whether WireGuard is enabled only from the join response.
@@ -102,9 +109,10 @@ async function updateNode(run: Run, identity: NodeIdentity): Promise<SetupOutcom
   const mustRestart = plan.changes.some((each) => each.needsRestart) && isStarted(dataDir);
   if (mustRestart && !run.start) throw new Error("these settings need a restart: omit --no-start");
   for (const change of plan.changes) await change.verify?.();
+  const etcdPort = input.flags["etcd-api"] || undefined;
+  await checkEtcdApiPort(etcdPort, identity);
   run.onPlan(plan, false);
   if (run.dryRun) return { kind: "would-change", hasChanges, mustRestart };
-  const etcdPort = input.flags["etcd-api"] || undefined;
   const corrected =
     datastore && canCorrectDatastore(identity) ? saveDatastore(dataDir, identity, datastore) : identity;
   const awaitsRestart = saveEtcdApiPort(dataDir, corrected, etcdPort) !== identity;

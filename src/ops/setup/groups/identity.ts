@@ -2,7 +2,6 @@
  * Defines how `trivet up` applies the settings that are stored in node.json, the node's identity. Most are immutable,
  * and the others need a restart. In each group, `facts` is the desired state and `actual` is the node's current state.
  */
-import { FatalError } from "#lib/base/errors.ts";
 import { splitHostPort } from "#lib/base/host-port.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import { writeIdentity } from "#cluster/state/identity.ts";
@@ -13,10 +12,15 @@ import type { SettingKey } from "#ops/config/settings.ts";
 import { datastoreKeys, settingKeys, settings } from "#ops/config/settings.ts";
 import { familiesIn, familyOf } from "#kube/kinds/ip-families.ts";
 import { formatCidr, parseCidr } from "#kube/kinds/ip.ts";
-import { canCorrectDatastore, declaredDatastore, saveDatastore, saveEtcdApiPort } from "../datastore.ts";
+import {
+  canCorrectDatastore,
+  checkEtcdApiPort,
+  declaredDatastore,
+  saveDatastore,
+  saveEtcdApiPort,
+} from "../datastore.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { hostAddresses } from "#ops/service/host-addresses.ts";
-import { requireFreePort } from "#ops/service/preflight.ts";
 import { groupOf, type SettingsGroup } from "../group.ts";
 
 /** Returns the values that a node and its cluster were created with, as they are written in a flag. */
@@ -55,12 +59,7 @@ const address = groupOf("address", (address, { dataDir, identity }) => {
 const etcdApi = groupOf("etcd-api", (port, { dataDir, identity }) => ({
   facts: singleItem(port === false ? "off" : port),
   actual: identity && singleItem(identity.settings.etcdApiPort ?? (port === false ? "off" : undefined)),
-  async verify() {
-    if (!port) return;
-    await requireFreePort(port, "etcd API").catch((cause: unknown) => {
-      throw new FatalError("portTaken", `etcd-api: port ${port} is in use; nothing was changed`, { cause });
-    });
-  },
+  verify: () => checkEtcdApiPort(port, identity),
   write: () => saveEtcdApiPort(dataDir, requireNode(dataDir), port ?? false),
 }));
 
