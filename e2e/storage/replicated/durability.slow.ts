@@ -1,4 +1,4 @@
-/** Tests write-through, the takeover after a site outage, and disk errors without a quorum. */
+/** Tests write-through, a flush during a freeze, the takeover after a site outage, and disk errors without a quorum. */
 import assert from "node:assert/strict";
 import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -11,13 +11,16 @@ import { findCondition } from "#control-plane/controllers/conditions.ts";
 import { postgresPrograms } from "../../../scripts/test-programs/clients.ts";
 import { GuestCluster } from "../../guests/cluster.ts";
 import type { Guest } from "../../guests/guest.ts";
-import { must, skipUnlessRoot } from "../../harness/harness.ts";
+import { must, skipUnlessRoot, waitFor } from "../../harness/harness.ts";
 import { Scenario } from "./scenario.ts";
 import { enableReplication, replicatedClass } from "./volume.ts";
 
 const skip = skipUnlessRoot || (!postgresPrograms.isInstalled && needs.condaForge);
 const cluster = new GuestCluster();
 const writes = 200;
+const drbdsetup =
+  "$(ls {,/var/lib/trivet/replication/package}{,/usr}/lib/drbd/drbdsetup-84 2>/dev/null | head -1)";
+const isFrozen = `${drbdsetup} events2 --now all | grep suspended:fencing`;
 const writeBlocks = (path: string) =>
   `dd if=/dev/zero of=${path} bs=4k count=${writes} oflag=direct conv=notrunc`;
 /** A shell expression for the number of flushes that a block device has completed. */
@@ -47,6 +50,7 @@ for (const fileSystem of ["ext4", "xfs", "btrfs"])
 test("a write-through volume survives a disk error and a site outage", { skip }, (t) =>
   withVolume(async (app, directory) => {
     await t.test("both disks flush each write", (each) => checkFlushes(each, app, directory));
+    await t.test("an fsync that overlaps a freeze returns", () => checkFreezeDuringFlush(app, directory));
     await t.test("a disk error stops acknowledgements without a quorum", () =>
       checkDiskErrors(app, directory),
     );
@@ -72,9 +76,23 @@ async function checkFlushes(t: TestContext, app: Scenario, directory: string): P
   }
 }
 
+/** Holds a flush below DRBD until the device has frozen. Trivet is paused, so that the freeze outlasts the flush. */
+async function checkFreezeDuringFlush(app: Scenario, directory: string): Promise<void> {
+  const { primary, secondary } = await app.healthy();
+  const status = await app.waitForStatus(() => true);
+  const endpoints = [primary, secondary].map(({ name }) => `ipv4:${reportOf(status, name)?.address}`);
+  await primary.must(`sync; trivet=$(systemctl show --property=MainPID --value trivet)
+    device=$(basename $(findmnt -no SOURCE ${directory}/mount)); layer=$(cat /sys/block/$device/slaves/*/dm/name)
+    trap 'dmsetup --noudevsync resume $layer; sleep 1; kill -CONT $trivet' EXIT
+    kill -STOP $trivet; dmsetup --noudevsync suspend --nolockfs $layer
+    (sync --data ${directory}/mount/data/file && touch /run/${app.namespace}) &>/dev/null &
+    sleep 1; ${drbdsetup} disconnect ${endpoints.join(" ")} --force; ${isFrozen}`);
+  await waitFor("the fsync to return", () => primary.must(`ls /run/${app.namespace}`));
+  await app.waitForStatus(({ epoch, current }) => epoch > status.epoch && current.length === 2);
+}
+
 async function checkDiskErrors(app: Scenario, directory: string): Promise<void> {
-  const suspended = `$(ls {,/var/lib/trivet/replication/package}{,/usr}/lib/drbd/drbdsetup-84 2>/dev/null | head -1) events2 --now all`;
-  await failDisk(app, directory, "secondary", `${suspended} | grep suspended:fencing`);
+  await failDisk(app, directory, "secondary", isFrozen);
   await app.write("second");
 
   const { secondary } = await app.healthy();

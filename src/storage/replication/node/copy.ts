@@ -25,7 +25,7 @@ import type { DrbdPrograms } from "./drbd.ts";
 import { maxSectorBytes, sectorBytesOf } from "./sectors.ts";
 import { SnapshotLayer } from "./snapshot-layer.ts";
 import type { VolumePods } from "./volume-pods.ts";
-import { disableWriteThrough, enableWriteThrough } from "./write-through.ts";
+import { disableWriteThrough, enableWriteThrough, setCacheMode } from "./write-through.ts";
 
 export interface CopyContext extends ExporterContext {
   pods: VolumePods;
@@ -147,8 +147,22 @@ export class Copy {
   async applyWriteThrough(isWanted: boolean): Promise<boolean> {
     const image = imageOf(this.#volume);
     if (isWanted) return enableWriteThrough(image);
-    if ((await readCopyFile(this.#volume)).writeThroughBootId !== undefined) await disableWriteThrough(image);
+    if ((await readCopyFile(this.#volume)).writeThroughBootId === undefined) return false;
+    await setCacheMode(this.minor, "write back");
+    await disableWriteThrough(image);
     return false;
+  }
+
+  /** DRBD never resumes a flush that overlaps a freeze, so a copy that needs no flushes keeps them from DRBD. */
+  async arm(): Promise<void> {
+    const { writeThroughBootId } = await readCopyFile(this.#volume);
+    // Requests to write zeros bypass write-through. A file system follows them with a journal write, but a pod need not.
+    if (writeThroughBootId === bootId() && !this.#volume.isBlock) {
+      // The handshake has waited for the writes that began without write-through.
+      await this.flush();
+      await setCacheMode(this.minor, "write through");
+    }
+    await (await this.drbd()).arm();
   }
 
   async connect({ isStale }: { isStale: boolean }, derived: DerivedSecret | undefined): Promise<void> {

@@ -197,7 +197,7 @@ export class CopyReconciler {
       flush: () => copy.flush(),
       disconnect: async () => (await copy.drbd()).disconnect(),
       seal: async () => (await copy.drbd()).seal(),
-      arm: async () => (await copy.drbd()).arm(),
+      arm: () => copy.arm(),
       disarm: async () => (await copy.drbd()).disarm(),
       promote: (options) => copy.promote(options),
     };

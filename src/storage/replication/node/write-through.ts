@@ -1,6 +1,7 @@
 /** Makes a loop device flush each write to its image before the write completes. */
-import { statfs } from "node:fs/promises";
+import { statfs, writeFile } from "node:fs/promises";
 import { release } from "node:os";
+import { readIfExists } from "#lib/host/files.ts";
 import { execute, run } from "#lib/host/subprocess.ts";
 
 /** By the f_type of statfs(2). Other file systems reject the attribute, as ZFS does, or might accept and ignore it. */
@@ -19,6 +20,15 @@ export async function disableWriteThrough(image: string): Promise<void> {
     "0",
   );
   if (!isBuffered) await execute("chattr", ["-S", image]);
+}
+
+/**
+ * With "write through", the kernel completes each flush of the DRBD device immediately, without involving DRBD. The device
+ * must not be frozen, because recent kernels wait for its blocked requests.
+ */
+export async function setCacheMode(minor: number, mode: "write back" | "write through"): Promise<void> {
+  const setting = `/sys/block/drbd${minor}/queue/write_cache`;
+  if (readIfExists(setting)?.trim() !== mode) await writeFile(setting, mode);
 }
 
 /** In older kernels, a loop device with direct I/O ignores the attribute. */
