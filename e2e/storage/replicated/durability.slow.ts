@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { mkdtempDisposableSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -18,11 +18,14 @@ import { enableReplication, replicatedClass } from "./volume.ts";
 const skip = skipUnlessRoot || (!postgresPrograms.isInstalled && needs.condaForge);
 const cluster = new GuestCluster();
 const writes = 200;
+const syncs = 20;
 const drbdsetup =
   "$(ls {,/var/lib/trivet/replication/package}{,/usr}/lib/drbd/drbdsetup-84 2>/dev/null | head -1)";
 const isFrozen = `${drbdsetup} events2 --now all | grep suspended:fencing`;
 const writeBlocks = (path: string) =>
   `dd if=/dev/zero of=${path} bs=4k count=${writes} oflag=direct conv=notrunc`;
+const directoryOf = async (app: Scenario) => `/var/lib/trivet/storage/${await app.volumeId()}`;
+const loopOf = (directory: string) => `$(losetup -nO NAME --associated ${directory}/image)`;
 /** A shell expression for the number of flushes that a block device has completed. */
 const flushesOf = (device: string) => `$(awk '{ print $16 }' /sys/block/$(basename ${device})/stat)`;
 
@@ -58,10 +61,40 @@ test("a write-through volume survives a disk error and a site outage", { skip },
   }),
 );
 
+test("a volume passes its flushes on once write-through is turned off", { skip }, () =>
+  withVolume(async (app, directory) => {
+    assert.ok((await countPassedFlushes(app, "/data/file")) < syncs / 2);
+    const { secondary } = await app.healthy();
+    const patch = '{"spec":{"writeThrough":false}}';
+    await app.kubectl(`patch replicatedvolume ${basename(directory)} --type merge --patch ${patch}`);
+    // The change takes effect when the copies next connect.
+    await secondary.cutPower();
+    await app.waitForStatus(({ current }) => current.length === 1);
+    await secondary.powerOn();
+    assert.ok((await countPassedFlushes(app, "/data/file")) >= syncs);
+  }),
+);
+
+test("a write-through block volume passes its flushes on", { skip }, () =>
+  withVolume(async (app) => assert.ok((await countPassedFlushes(app, "/dev/data")) >= syncs), {
+    isBlock: true,
+  }),
+);
+
+/** Returns the number of flushes that reach the primary's image while the pod syncs a file repeatedly. */
+async function countPassedFlushes(app: Scenario, path: string): Promise<number> {
+  const { primary } = await app.healthy();
+  const loop = loopOf(await directoryOf(app));
+  const count = async () => Number(await primary.must(`echo ${flushesOf(loop)}`));
+  const before = await count();
+  await app.shell(`for i in $(seq ${syncs}); do echo $i | dd of=${path} conv=notrunc,fsync; done`);
+  return (await count()) - before;
+}
+
 async function checkFlushes(t: TestContext, app: Scenario, directory: string): Promise<void> {
   const { primary, secondary } = await app.healthy();
   // The flushes that DRBD requests do not count, because it does not wait for the peer's.
-  const loop = `$(losetup -nO NAME --associated ${directory}/image)`;
+  const loop = loopOf(directory);
   const count = async (guest: Guest) =>
     Number(await guest.must(`echo $((${flushesOf("ubda")} - ${flushesOf(loop)}))`));
   const before = new Map([
@@ -124,16 +157,21 @@ async function checkSiteOutage(app: Scenario): Promise<void> {
   await app.healthy();
 }
 
-function withVolume(work: (app: Scenario, directory: string) => Promise<void>): Promise<void> {
+function withVolume(
+  work: (app: Scenario, directory: string) => Promise<void>,
+  { isBlock = false } = {},
+): Promise<void> {
   return cluster.use(async () => {
     await enableReplication(cluster);
     const storageClassName = await replicatedClass(cluster, { writeThrough: "true" });
     await new Scenario(cluster).run(async (app) => {
-      await app.start({ storageClassName });
+      await app.claim("data", { storageClassName, volumeMode: isBlock ? "Block" : "Filesystem" });
+      await app.deploy(["data"], { isBlock });
+      if (!isBlock) await app.write("first");
       await app.waitForStatus(
         ({ conditions }) => findCondition(conditions, "WriteThrough")?.status === "True",
       );
-      await work(app, `/var/lib/trivet/storage/${await app.volumeId()}`);
+      await work(app, await directoryOf(app));
     });
   });
 }
