@@ -62,14 +62,19 @@ export async function findListeners(cluster: Cluster, nodes: readonly string[]):
   return listeners;
 }
 
-/** Tries every credential on every listener. */
+/**
+ * Tries every credential on every listener. Each listener gets one connection at a time: in a burst, handshakes can miss
+ * the server's deadline, and the closed connections would count as refusals.
+ */
 export async function findAccepted(
   listeners: readonly Listener[],
   credentials: readonly Credential[],
 ): Promise<{ listener: Listener; name: string }[]> {
   const results = listeners.map(async (listener) => {
-    const accepted = await Promise.all(credentials.map((each) => isAccepted(listener, each)));
-    return credentials.filter((_, index) => accepted[index]).map(({ name }) => ({ listener, name }));
+    const accepted = [];
+    for (const credential of credentials)
+      if (await isAccepted(listener, credential)) accepted.push({ listener, name: credential.name });
+    return accepted;
   });
   return (await Promise.all(results)).flat();
 }
