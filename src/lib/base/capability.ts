@@ -40,6 +40,8 @@ export const capabilities = {
   workloadGuards: 5,
   /** Closes the NodePorts of an internal Gateway to clients outside the cluster. */
   internalGateways: 5,
+  /** Understands the kinds, fields and values that Kubernetes 1.37 added. */
+  kubernetes137: 5,
 } as const;
 
 export type Feature = keyof typeof capabilities;
