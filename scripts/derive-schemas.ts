@@ -1,38 +1,49 @@
 /**
  * Generates the files in src/kube/kinds/schema for Trivet's Kubernetes version:
- * - definitions.json from the recorded OpenAPI v3, without descriptions and with properties in Go field order.
+ * - definitions.json from OpenAPI v3, without descriptions and with properties in Go field order. The source is the
+ *   document that `--openapi` names, or else the recorded documents.
  *   An `allOf` with a single reference becomes a plain `$ref` next to its default.
  * - protobuf.json and go-types.json from the Go types in binaries built with that version of `k8s.io/api`.
  *
- * Usage: node scripts/derive-schemas.ts BINARY... (each type is taken from the first binary that contains it)
+ * Usage: node scripts/derive-schemas.ts [--openapi FILE] BINARY...
+ * Each type is taken from the first binary that contains it.
  */
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { parseArgs } from "node:util";
 import { listRecordings, readRecording } from "#lib/testing/golden.test-support.ts";
 import { readStructs } from "./go-types/go-binary.ts";
 import { definitionName, factsOf, jsonFields, messageOf, stringsMessage } from "./go-types/go-facts.ts";
 
 type Json = Record<string, unknown>;
 
+const { values, positionals: binaries } = parseArgs({
+  options: { openapi: { type: "string" } },
+  allowPositionals: true,
+});
+const documents =
+  values.openapi === undefined
+    ? listRecordings("facts/openapi-v3/").map(readRecording)
+    : [readFileSync(values.openapi, "utf8")];
+
 const structs = new Map(
-  process.argv
-    .slice(2)
+  binaries
     .toReversed()
     .flatMap((binary) => [...readStructs(binary, "k8s.io/")])
     .map(([name, fields]) => [definitionName(name), fields]),
 );
 
 const definitions = new Map<string, Json>();
-for (const file of listRecordings("facts/openapi-v3/")) {
-  const document = JSON.parse(readRecording(file)) as {
+for (const text of documents) {
+  const document = JSON.parse(text) as {
     components?: { schemas?: Record<string, Json> };
   };
   for (const [name, schema] of Object.entries(document.components?.schemas ?? {}))
     definitions.set(name, withKindsOf(definitions.get(name), inGoOrder(name, flatten(schema) as Json)));
 }
 
-/** These types are sent as protobuf, but are missing from the recorded OpenAPI. */
-const undocumented = /metrics\.v1beta1\.(Node|Pod)MetricsList$|meta\.v1\.PartialObjectMetadataList$/;
+/** These types are sent as protobuf, but are missing from kube-apiserver's OpenAPI. */
+const undocumented = /metrics\.v1(beta1)?\.(Node|Pod)MetricsList$|meta\.v1\.PartialObjectMetadataList$/;
 const messages = new Map([[stringsMessage, "1 items *s"]]);
 for (const name of structs.keys()) if (definitions.has(name) || undocumented.test(name)) addMessage(name);
 

@@ -25,7 +25,17 @@ export const typesDirectory = join(import.meta.dirname, "../src/kube/kinds/types
 const sharedTypes = ["ObjectMeta", "OwnerReference", "ManagedFieldsEntry"];
 
 /** Optional in the schema, but Go structs without a pointer: decoding fills them in. */
-const alwaysPresent = [".DeviceClaim", ".DeviceAllocationResult"];
+const alwaysPresent = [
+  ".DeviceAllocationResult",
+  ".DeviceClaim",
+  ".DeviceClassSpec",
+  ".ResourceClaimSpec",
+  ".ResourceClaimTemplateSpec",
+];
+
+/** Optional in the schema, but scalars without `omitempty`: decoding fills them in. */
+const alwaysPresentScalars =
+  /^((DaemonSet|Deployment|ReplicaSet|StatefulSet)Condition\.(type|status)|ControllerRevision\.revision)$/;
 
 /** These int64 fields need no bigint: validation limits them, or they are only compared. */
 const smallIntegers =
@@ -52,8 +62,12 @@ export function generateTypes(): Map<string, string> {
 /** Declares a type alias: unlike an interface, an alias is assignable to KubeObject's index signature. */
 function declare(name: string, schema: Schema, refer: (reference: string) => string): string {
   if (sharedTypes.includes(name)) return `export type { ${name} } from "../object.ts";\n`;
+  const filledIn = Object.keys(schema.properties ?? {}).filter((field) =>
+    alwaysPresentScalars.test(`${name}.${field}`),
+  );
+  const required = [...(schema.required ?? []), ...filledIn];
   // The API server accepts a number as a quantity, but always stores and returns a string.
-  return `export type ${name} = ${name === "Quantity" ? "string" : typeOf(schema, refer)};\n`;
+  return `export type ${name} = ${name === "Quantity" ? "string" : typeOf({ ...schema, required }, refer)};\n`;
 }
 
 function typeOf(schema: Schema, refer: (reference: string) => string, isSmall = false): string {

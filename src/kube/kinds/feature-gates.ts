@@ -4,17 +4,31 @@
  * reports every call site.
  */
 const gatedFields = {
+  APIServerWebhookAuthenticationToken: ["attestations"],
+  AtomicWriteVolumeUserFields: ["defaultUser", "user"],
   ClusterTrustBundleProjection: ["clusterTrustBundle"],
   ContainerStopSignals: ["stopSignal"],
   CoordinatedLeaderElection: ["strategy", "preferredHolder"],
   /** The field is dropped only if it specifies a namespace. */
   CrossNamespaceVolumeDataSource: ["dataSourceRef"],
+  CSIVolumeHealth: ["healthStatus", "volumeHealth", "storageHealth"],
+  DRADerivedAttributes: ["derivedAttributes"],
+  DRADeviceCompatibilityGroups: ["compatibilityGroups"],
   DRAListTypeAttributes: ["ints", "bools", "strings", "versions"],
-  DRANodeAllocatableResources: ["nodeAllocatableResourceClaimStatuses", "nodeAllocatableResourceMappings"],
+  DRANodeAllocatableResources: ["nodeAllocatableResourceClaimStatuses", "nodeAllocatableResources"],
+  DRAOptionalNodeOperations: ["skipNodeOperations"],
+  DRAPartitionableDevicesType: ["partitionTypeAttribute"],
+  EmptyDirVolumeMode: ["mode"],
+  EvictionRequestAPI: ["evictionResponders"],
   GenericWorkload: ["schedulingGroup"],
+  GRPCContainerProbeTLS: ["mode"],
+  H2CContainerProbe: ["protocol"],
   ImageVolumeWithDigest: ["volumeStatus"],
+  InPlacePodVerticalScalingSchedulerPreemption: ["podPreemptionPolicy"],
   PodCertificateRequest: ["podCertificate"],
+  VolumeBindMountOptions: ["bindMountOptions"],
   VolumeLimitScaling: ["preventPodSchedulingIfMissing"],
+  WorkloadWithJob: ["scheduling"],
 } as const;
 
 /** Deletes the gate's fields from `owner`, the struct that directly contains them. */

@@ -261,7 +261,9 @@ function compare(step: Step, target: Target, outcome: Outcome): string[] {
   if (expected.status >= 400)
     return [`accepted\n     expected ${expected.status} ${messageOf(recorded).slice(0, 600)}`];
   if (step.compare === "errors" || step.compare === "status" || "$only" in (recorded ?? {})) return [];
-  return differences(prune(recorded), prune(outcome.object), "", target.kind);
+  // The recordings are of 1.36. Since 1.37, a CSINode has a status, which is empty.
+  const added = target.kind.kind === "CSINode" ? { status: {} } : {};
+  return differences(prune({ ...recorded, ...added }), prune(outcome.object), "", target.kind);
 }
 
 /** Formats a cause. Only the first line is kept, because the rest is a diff of the objects. */

@@ -8,6 +8,7 @@ import type { AnyKind } from "#kube/kinds/kind.ts";
 import type { Schema } from "#kube/kinds/schema.ts";
 import { OpenApiPublisher } from "./publisher.ts";
 import type { PublishedKind } from "./publisher.ts";
+import { newPaths, unchangedPart } from "./recorded-schemas.test-support.ts";
 
 type Document = {
   paths: Record<string, Record<string, { operationId?: string; "x-kubernetes-action"?: string }>>;
@@ -150,7 +151,7 @@ test("paths, operation IDs and schemas match upstream's", () => {
     const recorded = JSON.parse(readRecording(file)) as Document;
     const generated = documentOf(path);
     for (const [name, schema] of Object.entries(recorded.components.schemas))
-      count(sameJson(generated.components.schemas[name], schema), `${path} schema ${name}`);
+      count(sameSchema(name, generated.components.schemas[name], schema), `${path} schema ${name}`);
     for (const [name, item] of Object.entries(recorded.paths))
       for (const [method, operation] of Object.entries(item))
         count(
@@ -163,22 +164,29 @@ test("paths, operation IDs and schemas match upstream's", () => {
 });
 
 test("OpenAPI v2 has upstream's paths and definitions", () => {
-  type V2 = Record<"paths" | "definitions", Record<string, unknown>>;
+  type V2 = { paths: Record<string, unknown>; definitions: Record<string, Schema> };
   // The name of a shared parameter ends in a hash of its content, including the description, so strip the hash.
   const read = (text: string) => JSON.parse(text.replace(/(#\/parameters\/\w+)-[\w-]{8}/g, "$1")) as V2;
   const recorded = read(readRecording("facts/openapi-v2.json"));
   const generated = read(publisher.v2().body);
-  const differing = (["paths", "definitions"] as const).flatMap((part) =>
-    Object.keys({ ...recorded[part], ...generated[part] }).filter(
-      (name) => !sameJson(generated[part][name], recorded[part][name]),
+  const differing = [
+    ...Object.keys({ ...recorded.paths, ...generated.paths }).filter(
+      (name) => !newPaths.test(name) && !sameJson(generated.paths[name], recorded.paths[name]),
     ),
-  );
+    ...Object.keys(recorded.definitions).filter(
+      (name) => !sameSchema(name, generated.definitions[name], recorded.definitions[name]),
+    ),
+  ];
   // Upstream also registers these kinds for groups that it does not serve.
   assert.deepEqual(
     differing,
     ["DeleteOptions", "WatchEvent"].map((kind) => `io.k8s.apimachinery.pkg.apis.meta.v1.${kind}`),
   );
 });
+
+function sameSchema(name: string, generated: Schema | undefined, recorded: Schema | undefined): boolean {
+  return sameJson(unchangedPart(name, generated), unchangedPart(name, recorded));
+}
 
 function sameJson(left: unknown, right: unknown): boolean {
   const normalize = (value: unknown): unknown => {

@@ -1,4 +1,5 @@
 /** Implements POST serviceaccounts/token (TokenRequest), which issues a signed, expiring and optionally bound token. */
+import { dropGated } from "#kube/kinds/feature-gates.ts";
 import { invalid, invalidError } from "#kube/kinds/field-error.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { findSchema } from "#kube/kinds/schemas.ts";
@@ -69,6 +70,7 @@ export function tokenHandlers(tokens: ServiceAccountTokens): VerbHandlers {
         now: request.now,
         resetFields: requestedAudiences.length === 0 ? ["status", "spec.audiences"] : ["status"],
       });
+      dropGated("APIServerWebhookAuthenticationToken", spec);
       const bound = await boundObject(core, request, spec, account);
       const { token, id, expiresMs } = await tokens.issue({
         namespace: request.namespace,

@@ -1,4 +1,5 @@
 /** Defines StatefulSet (apps/v1). */
+import { dropGated } from "../feature-gates.ts";
 import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { StatefulSet, StatefulSetSpec } from "#kube/kinds/types/apps-v1.d.ts";
 import { ageColumn, nameColumn, text } from "../columns.ts";
@@ -37,7 +38,10 @@ export const statefulSet = defineKind<StatefulSetObject>({
   metadataChecks: ["ValidateObjectMetaUpdate"],
   ...withStatus(schemaName),
   validateName: nameRule(dnsLabelErrors),
-  dropDisabledFields: ({ spec }) => dropDisabledPodFields(spec.template?.spec),
+  dropDisabledFields({ spec }) {
+    dropDisabledPodFields(spec.template?.spec);
+    for (const claim of spec.volumeClaimTemplates ?? []) dropGated("CSIVolumeHealth", claim.status);
+  },
   applyDefaults({ spec }) {
     spec.podManagementPolicy ||= "OrderedReady";
     const strategy = (spec.updateStrategy ??= {});

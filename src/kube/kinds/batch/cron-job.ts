@@ -1,12 +1,11 @@
 /** Defines CronJob (batch/v1). */
-import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { CronJob, CronJobSpec, JobSpec } from "#kube/kinds/types/batch-v1.d.ts";
 import { ageColumn, fieldOf, integer, nameColumn, text } from "../columns.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { cronErrors } from "./cron.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
-import { defaultJobSpec, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
+import { defaultJobSpec, dropDisabledJobFields, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
 import { defineKind } from "../kind.ts";
 import { hostnameWarnings } from "../core/pod-warnings.ts";
 import { statusSubresource, withStatus } from "../strategy.ts";
@@ -27,7 +26,7 @@ export const cronJob = defineKind<CronJob>({
   schemaName,
   metadataChecks: ["ValidateObjectMetaUpdate"],
   ...withStatus(schemaName),
-  dropDisabledFields: ({ spec }) => dropDisabledPodFields(spec.jobTemplate.spec?.template?.spec),
+  dropDisabledFields: ({ spec }) => dropDisabledJobFields(spec.jobTemplate.spec),
   applyDefaults({ spec }) {
     spec.concurrencyPolicy ||= "Allow";
     spec.suspend ??= false;

@@ -11,11 +11,13 @@ import {
   tooLong,
   tooMany,
 } from "../field-error.ts";
+import { dropGated } from "../feature-gates.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
 import { countIndexes } from "./job-indexes.ts";
 import { byteLength } from "../metadata.ts";
 import { qualifiedNameErrors } from "../names.ts";
 import { domainPathErrors } from "../paths.ts";
+import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import { defaultPodTemplate, podTemplateWarnings, validatePodTemplate } from "../core/pod-template-spec.ts";
 
 const indexLimit = 100_000;
@@ -34,6 +36,11 @@ export function defaultJobSpec(spec: JobSpec): void {
   for (const rule of spec.podFailurePolicy?.rules ?? [])
     for (const pattern of rule.onPodConditions ?? []) pattern.status ||= "True";
   defaultPodTemplate(spec.template);
+}
+
+export function dropDisabledJobFields(spec: JobSpec | undefined): void {
+  dropGated("WorkloadWithJob", spec);
+  dropDisabledPodFields(spec?.template?.spec);
 }
 
 export function jobSpecWarnings(spec: JobSpec | undefined, path: string): string[] {

@@ -1,13 +1,12 @@
 /** Defines Job (batch/v1). */
 import type { LabelSelector } from "#kube/kinds/types/meta-v1.d.ts";
 import { submittedMap, goPrinted } from "../go/go-print.ts";
-import { dropDisabledPodFields } from "../core/pod-spec.ts";
 import type { Job, JobSpec } from "#kube/kinds/types/batch-v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
 import { type FieldError, invalid, required } from "../field-error.ts";
 import { jobStatusErrors } from "./job-status.ts";
-import { defaultJobSpec, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
+import { defaultJobSpec, dropDisabledJobFields, jobSpecWarnings, validateJobSpec } from "./job-spec.ts";
 import { metadataChangeErrors } from "../metadata.ts";
 import { defineKind } from "../kind.ts";
 import { matchesLabelSelector, validateLabelSelector } from "../label-selector.ts";
@@ -41,7 +40,7 @@ export const job = defineKind<JobObject>({
   metadataChecks: ["ValidateObjectMeta"],
   deletion: { defaultPropagation: "orphan" },
   ...status,
-  dropDisabledFields: ({ spec }) => dropDisabledPodFields(spec.template?.spec),
+  dropDisabledFields: ({ spec }) => dropDisabledJobFields(spec),
   applyDefaults({ metadata, spec }) {
     defaultJobSpec(spec);
     // A Job without labels inherits those of its template. As in upstream, the map is shared, so later additions appear

@@ -2,6 +2,7 @@
 import type { Node, NodeSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { ageColumn, fieldOf, nameColumn, orNone, text, wide } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
+import { dropGated } from "../feature-gates.ts";
 import { type FieldError, duplicate, forbidden, internal, invalid } from "../field-error.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { parseCidr } from "../ip.ts";
@@ -38,6 +39,7 @@ export const node = defineKind<NodeObject>({
     if (status?.capacity !== undefined && status.allocatable === undefined)
       status.allocatable = { ...status.capacity };
   },
+  dropDisabledFields: ({ spec }) => dropGated("InPlacePodVerticalScalingSchedulerPreemption", spec),
   prepareUpdate(object, old) {
     keepField(object, old, "status");
     if (old.spec.configSource === undefined) delete object.spec.configSource;

@@ -33,6 +33,7 @@ export const persistentVolumeClaim = defineKind<ClaimObject>({
     if (status !== undefined) status.phase ||= "Pending";
     spec.volumeMode ??= "Filesystem";
   },
+  dropDisabledFields: ({ status }) => dropGated("CSIVolumeHealth", status),
   prepareCreate(object) {
     object.status = { phase: "Pending" };
     dropCrossNamespaceSource(object.spec);

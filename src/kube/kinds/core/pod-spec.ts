@@ -1,5 +1,5 @@
 /** Defaults and validates a PodSpec, in a pod or in a template. `container.ts` handles the containers. */
-import type { HostAlias, PodDNSConfig, PodSpec, Volume } from "#kube/kinds/types/core-v1.d.ts";
+import type { Container, HostAlias, PodDNSConfig, PodSpec, Volume } from "#kube/kinds/types/core-v1.d.ts";
 import { dropGated } from "../feature-gates.ts";
 import { ipErrors } from "../strict-ip.ts";
 import {
@@ -51,17 +51,39 @@ export function defaultPodSpec(spec: PodSpec): void {
 export function dropDisabledPodFields(spec: PodSpec | undefined): void {
   if (spec === undefined) return;
 
+  dropGated("EvictionRequestAPI", spec);
   dropGated("GenericWorkload", spec);
+  for (const volume of spec.volumes ?? []) dropDisabledVolumeFields(volume);
   for (const volume of spec.volumes ?? [])
     for (const source of volume.projected?.sources ?? []) {
       dropGated("ClusterTrustBundleProjection", source);
       dropGated("PodCertificateRequest", source);
     }
-  for (const { container } of containersOf(spec, "")) {
-    if (container.lifecycle?.stopSignal === undefined) continue;
-    dropGated("ContainerStopSignals", container.lifecycle);
-    if (Object.keys(container.lifecycle).length === 0) delete container.lifecycle;
+  for (const { container } of containersOf(spec, "")) dropDisabledContainerFields(container);
+}
+
+function dropDisabledVolumeFields({ emptyDir, secret, configMap, downwardAPI, projected }: Volume): void {
+  dropGated("EmptyDirVolumeMode", emptyDir);
+  const projections = (projected?.sources ?? []).flatMap((source) => Object.values(source));
+  for (const owner of [secret, configMap, downwardAPI, projected, ...projections]) {
+    dropGated("AtomicWriteVolumeUserFields", owner);
+    if (owner !== undefined && "items" in owner)
+      for (const item of owner.items ?? []) dropGated("AtomicWriteVolumeUserFields", item);
   }
+}
+
+function dropDisabledContainerFields(container: Container): void {
+  const { livenessProbe, readinessProbe, startupProbe, lifecycle } = container;
+  for (const mount of container.volumeMounts ?? []) dropGated("VolumeBindMountOptions", mount);
+  for (const probe of [livenessProbe, readinessProbe, startupProbe]) {
+    dropGated("GRPCContainerProbeTLS", probe?.grpc);
+    dropGated("H2CContainerProbe", probe?.httpGet);
+  }
+  for (const hook of [lifecycle?.postStart, lifecycle?.preStop])
+    dropGated("H2CContainerProbe", hook?.httpGet);
+  if (lifecycle?.stopSignal === undefined) return;
+  dropGated("ContainerStopSignals", lifecycle);
+  if (Object.keys(lifecycle).length === 0) delete container.lifecycle;
 }
 
 /** With hostNetwork, hostPort defaults to containerPort. */

@@ -39,6 +39,7 @@ function keepObservedGenerations(status: PodStatus, old: PodStatus): void {
 }
 
 function dropDisabledFields(status: PodStatus): void {
+  dropGated("CSIVolumeHealth", status);
   dropGated("DRANodeAllocatableResources", status);
   for (const list of [
     status.containerStatuses,

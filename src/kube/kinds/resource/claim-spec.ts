@@ -6,6 +6,7 @@ import type {
   ExactDeviceRequest,
   ResourceClaimSpec,
 } from "#kube/kinds/types/resource-v1.d.ts";
+import { dropGated } from "../feature-gates.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
 import { dnsLabelErrors, dnsSubdomainErrors, labelValueErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
@@ -33,6 +34,11 @@ export function allowsAdminAccess(namespace: KubeObject | undefined): boolean {
 /** Returns a request's alternatives in order of preference. An exact request has only one. */
 export function requestAlternatives({ exactly, firstAvailable = [] }: DeviceRequest): ExactDeviceRequest[] {
   return exactly === undefined ? firstAvailable : [exactly, ...firstAvailable];
+}
+
+export function dropDisabledClaimFields({ devices }: ResourceClaimSpec): void {
+  for (const alternative of (devices.requests ?? []).flatMap(requestAlternatives))
+    dropGated("DRADerivedAttributes", alternative);
 }
 
 export function defaultClaimSpec({ devices }: ResourceClaimSpec): void {

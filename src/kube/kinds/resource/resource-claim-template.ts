@@ -7,7 +7,7 @@ import { goPrinted } from "../go/go-print.ts";
 import { defineKind } from "../kind.ts";
 import type { AnyKind } from "../kind.ts";
 import { templateMetadataErrors } from "../metadata.ts";
-import { claimSpecErrors, defaultClaimSpec } from "./claim-spec.ts";
+import { claimSpecErrors, defaultClaimSpec, dropDisabledClaimFields } from "./claim-spec.ts";
 import type { ExpressionCheck } from "./device-fields.ts";
 
 /** `check` verifies that the CEL expressions in device selectors compile. */
@@ -25,6 +25,7 @@ export function resourceClaimTemplate(check: ExpressionCheck): AnyKind {
     schemaName: "io.k8s.api.resource.v1.ResourceClaimTemplate",
     metadataChecks: ["ValidateObjectMeta", "ValidateObjectMetaUpdate"],
     applyDefaults: ({ spec }) => defaultClaimSpec(spec.spec),
+    dropDisabledFields: ({ spec }) => dropDisabledClaimFields(spec.spec),
     validate,
     validateUpdate: (object, old) =>
       deepEqual(object.spec, old.spec)

@@ -1,12 +1,18 @@
 /** Defines ResourceClaim (resource.k8s.io/v1). */
 import { ageColumn, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
+import { dropGated } from "../feature-gates.ts";
 import { type FieldError, invalid } from "../field-error.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { defineKind } from "../kind.ts";
 import type { AnyKind } from "../kind.ts";
 import { statusSubresource, withStatus } from "../strategy.ts";
-import { claimSpecErrors, defaultClaimSpec, defaultTolerations } from "./claim-spec.ts";
+import {
+  claimSpecErrors,
+  defaultClaimSpec,
+  defaultTolerations,
+  dropDisabledClaimFields,
+} from "./claim-spec.ts";
 import { claimStatusErrors, dropDeallocatedDevices } from "./claim-status.ts";
 import type { ExpressionCheck } from "./device-fields.ts";
 import type { ResourceClaim } from "./types.ts";
@@ -39,6 +45,11 @@ export function resourceClaim(check: ExpressionCheck): AnyKind {
       defaultClaimSpec(claim.spec);
       for (const each of claim.status?.allocation?.devices.results ?? [])
         defaultTolerations(each.tolerations);
+    },
+    dropDisabledFields(claim) {
+      dropDisabledClaimFields(claim.spec);
+      for (const each of claim.status?.allocation?.devices.results ?? [])
+        dropGated("DRAOptionalNodeOperations", each);
     },
     validate: ({ spec }) => claimSpecErrors(spec, "spec", check),
     validateUpdate: ({ spec }, old): FieldError[] =>

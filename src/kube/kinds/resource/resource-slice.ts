@@ -19,8 +19,12 @@ export const resourceSlice = defineKind<ResourceSlice>({
   schemaName: "io.k8s.api.resource.v1.ResourceSlice",
   metadataChecks: ["ValidateObjectMetaUpdate"],
   dropDisabledFields({ spec }) {
+    dropGated("DRAOptionalNodeOperations", spec);
+    dropGated("DRAPartitionableDevicesType", spec);
     for (const device of spec.devices ?? []) {
       dropGated("DRANodeAllocatableResources", device);
+      for (const consumption of device.consumesCounters ?? [])
+        dropGated("DRADeviceCompatibilityGroups", consumption);
       for (const attribute of Object.values(device.attributes ?? {}))
         dropGated("DRAListTypeAttributes", attribute);
     }

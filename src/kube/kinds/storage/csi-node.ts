@@ -1,6 +1,7 @@
 /** Defines CSINode (storage.k8s.io/v1). */
 import { ageColumn, integer, nameColumn } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
+import { dropGated } from "../feature-gates.ts";
 import { type FieldError, duplicate, invalid, required } from "../field-error.ts";
 import { goPrinted } from "../go/go-print.ts";
 import { qualifiedNameErrors } from "../names.ts";
@@ -16,6 +17,7 @@ interface CsiNodeObject extends KubeObject {
       | { name: string; nodeID: string; topologyKeys?: string[] | null; allocatable?: { count?: number } }[]
       | null;
   };
+  status?: object;
 }
 
 export const csiNode = defineKind<CsiNodeObject>({
@@ -27,6 +29,7 @@ export const csiNode = defineKind<CsiNodeObject>({
   schemaName,
   metadataChecks: ["ValidateObjectMeta"],
   unconditionalUpdate: false,
+  dropDisabledFields: ({ status }) => dropGated("CSIVolumeHealth", status),
   validate: validateNode,
   validateUpdate: (object, old) => [...validateNode(object), ...immutableDriverErrors(object, old)],
   columns: [

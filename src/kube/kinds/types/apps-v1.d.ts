@@ -12,7 +12,7 @@ export type ControllerRevision = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  data?: RawExtension;
+  data: RawExtension;
   revision: number | bigint;
 };
 export type ControllerRevisionList = {
@@ -25,7 +25,7 @@ export type DaemonSet = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  spec?: DaemonSetSpec;
+  spec: DaemonSetSpec;
   status?: DaemonSetStatus;
 };
 export type DaemonSetCondition = {
@@ -68,7 +68,7 @@ export type Deployment = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  spec?: DeploymentSpec;
+  spec: DeploymentSpec;
   status?: DeploymentStatus;
 };
 export type DeploymentCondition = {
@@ -114,7 +114,7 @@ export type ReplicaSet = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  spec?: ReplicaSetSpec;
+  spec: ReplicaSetSpec;
   status?: ReplicaSetStatus;
 };
 export type ReplicaSetCondition = {
@@ -161,7 +161,7 @@ export type StatefulSet = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  spec?: StatefulSetSpec;
+  spec: StatefulSetSpec;
   status?: StatefulSetStatus;
 };
 export type StatefulSetCondition = {

@@ -28,6 +28,7 @@ export type TokenRequestSpec = {
   audiences?: string[];
   expirationSeconds?: number;
   boundObjectRef?: BoundObjectReference;
+  attestations?: Record<string, string[]>;
 };
 export type TokenRequestStatus = {
   token?: string;

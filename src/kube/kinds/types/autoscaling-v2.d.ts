@@ -56,6 +56,7 @@ export type HorizontalPodAutoscalerCondition = {
   lastTransitionTime?: Time;
   reason?: string;
   message?: string;
+  observedGeneration?: number;
 };
 export type HorizontalPodAutoscalerList = {
   kind?: string;

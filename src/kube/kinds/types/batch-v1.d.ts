@@ -5,6 +5,10 @@ import type { ObjectMeta } from "./meta-v1.d.ts";
 import type { ObjectReference } from "./core-v1.d.ts";
 import type { PodTemplateSpec } from "./core-v1.d.ts";
 import type { Time } from "./meta-v1.d.ts";
+import type { WorkloadPodGroupDisruptionMode } from "./scheduling-v1alpha3.d.ts";
+import type { WorkloadPodGroupResourceClaim } from "./scheduling-v1alpha3.d.ts";
+import type { WorkloadPodGroupSchedulingConstraints } from "./scheduling-v1alpha3.d.ts";
+import type { WorkloadPodGroupSchedulingPolicy } from "./scheduling-v1alpha3.d.ts";
 
 export type CronJob = {
   kind?: string;
@@ -55,6 +59,12 @@ export type JobList = {
   metadata?: ListMeta;
   items: Job[];
 };
+export type JobSchedulingConfiguration = {
+  schedulingPolicy?: WorkloadPodGroupSchedulingPolicy;
+  schedulingConstraints?: WorkloadPodGroupSchedulingConstraints;
+  disruptionMode?: WorkloadPodGroupDisruptionMode;
+  resourceClaims?: WorkloadPodGroupResourceClaim[];
+};
 export type JobSpec = {
   parallelism?: number;
   completions?: number;
@@ -72,6 +82,7 @@ export type JobSpec = {
   suspend?: boolean;
   podReplacementPolicy?: string;
   managedBy?: string;
+  scheduling?: JobSchedulingConfiguration;
 };
 export type JobStatus = {
   conditions?: JobCondition[];

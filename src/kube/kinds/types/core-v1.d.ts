@@ -112,6 +112,7 @@ export type ClusterTrustBundleProjection = {
   labelSelector?: LabelSelector;
   optional?: boolean;
   path: string;
+  user?: number | bigint;
 };
 export type ComponentCondition = {
   type: string;
@@ -171,6 +172,7 @@ export type ConfigMapVolumeSource = {
   items?: KeyToPath[];
   defaultMode?: number;
   optional?: boolean;
+  defaultUser?: number | bigint;
 };
 export type Container = {
   name: string;
@@ -279,14 +281,17 @@ export type DownwardAPIVolumeFile = {
   fieldRef?: ObjectFieldSelector;
   resourceFieldRef?: ResourceFieldSelector;
   mode?: number;
+  user?: number | bigint;
 };
 export type DownwardAPIVolumeSource = {
   items?: DownwardAPIVolumeFile[];
   defaultMode?: number;
+  defaultUser?: number | bigint;
 };
 export type EmptyDirVolumeSource = {
   medium?: string;
   sizeLimit?: Quantity;
+  mode?: number;
 };
 export type EndpointAddress = {
   ip: string;
@@ -398,6 +403,10 @@ export type EventSource = {
   component?: string;
   host?: string;
 };
+export type EvictionResponder = {
+  name: string;
+  priority: number;
+};
 export type ExecAction = {
   command?: string[];
 };
@@ -441,6 +450,7 @@ export type GCEPersistentDiskVolumeSource = {
 export type GRPCAction = {
   port: number;
   service?: string;
+  mode?: string;
 };
 export type GitRepoVolumeSource = {
   repository: string;
@@ -464,6 +474,7 @@ export type HTTPGetAction = {
   host?: string;
   scheme?: string;
   httpHeaders?: HTTPHeader[];
+  protocol?: string;
 };
 export type HTTPHeader = {
   name: string;
@@ -517,6 +528,7 @@ export type KeyToPath = {
   key: string;
   path: string;
   mode?: number;
+  user?: number | bigint;
 };
 export type Lifecycle = {
   postStart?: LifecycleHandler;
@@ -624,10 +636,20 @@ export type NodeAffinity = {
   requiredDuringSchedulingIgnoredDuringExecution?: NodeSelector;
   preferredDuringSchedulingIgnoredDuringExecution?: PreferredSchedulingTerm[];
 };
+export type NodeAllocatableMappedResources = {
+  name: string;
+  quantity: Quantity;
+};
+export type NodeAllocatableOverheadResources = {
+  name: string;
+  perPod?: Quantity;
+  perContainer?: Quantity;
+};
 export type NodeAllocatableResourceClaimStatus = {
   resourceClaimName: string;
   containers?: string[];
-  resources: Record<string, Quantity>;
+  mapping?: NodeAllocatableMappedResources[];
+  overhead?: NodeAllocatableOverheadResources[];
 };
 export type NodeCondition = {
   type: string;
@@ -658,6 +680,9 @@ export type NodeList = {
   metadata?: ListMeta;
   items: Node[];
 };
+export type NodePodPreemptionPolicy = {
+  disableResizePreemption?: string[];
+};
 export type NodeRuntimeHandler = {
   name?: string;
   features?: NodeRuntimeHandlerFeatures;
@@ -686,6 +711,7 @@ export type NodeSpec = {
   taints?: Taint[];
   configSource?: NodeConfigSource;
   externalID?: string;
+  podPreemptionPolicy?: NodePodPreemptionPolicy;
 };
 export type NodeStatus = {
   capacity?: Record<string, Quantity>;
@@ -718,6 +744,7 @@ export type NodeSystemInfo = {
   operatingSystem: string;
   architecture: string;
   swap?: NodeSwapStatus;
+  runningInUserNamespace?: boolean;
 };
 export type ObjectFieldSelector = {
   apiVersion?: string;
@@ -780,6 +807,7 @@ export type PersistentVolumeClaimStatus = {
   allocatedResourceStatuses?: Record<string, string>;
   currentVolumeAttributesClassName?: string;
   modifyVolumeStatus?: ModifyVolumeStatus;
+  healthStatus?: VolumeHealthStatus;
 };
 export type PersistentVolumeClaimTemplate = {
   metadata?: ObjectMeta;
@@ -869,6 +897,7 @@ export type PodCertificateProjection = {
   keyPath?: string;
   certificateChainPath?: string;
   userAnnotations?: Record<string, string>;
+  user?: number | bigint;
 };
 export type PodCondition = {
   type: string;
@@ -980,6 +1009,7 @@ export type PodSpec = {
   resources?: ResourceRequirements;
   hostnameOverride?: string;
   schedulingGroup?: PodSchedulingGroup;
+  evictionResponders?: EvictionResponder[];
 };
 export type PodStatus = {
   observedGeneration?: number;
@@ -1003,6 +1033,7 @@ export type PodStatus = {
   allocatedResources?: Record<string, Quantity>;
   resources?: ResourceRequirements;
   nodeAllocatableResourceClaimStatuses?: NodeAllocatableResourceClaimStatus[];
+  volumeHealth?: PodVolumeHealth[];
 };
 export type PodTemplate = {
   kind?: string;
@@ -1019,6 +1050,11 @@ export type PodTemplateList = {
 export type PodTemplateSpec = {
   metadata?: ObjectMeta;
   spec?: PodSpec;
+};
+export type PodVolumeHealth = {
+  name: string;
+  healthConditions?: VolumeHealthCondition[];
+  lastTransitionTime?: Time;
 };
 export type PortStatus = {
   port: number;
@@ -1049,6 +1085,7 @@ export type Probe = {
 export type ProjectedVolumeSource = {
   sources?: VolumeProjection[];
   defaultMode?: number;
+  defaultUser?: number | bigint;
 };
 export type QuobyteVolumeSource = {
   registry: string;
@@ -1237,6 +1274,7 @@ export type SecretVolumeSource = {
   items?: KeyToPath[];
   defaultMode?: number;
   optional?: boolean;
+  defaultUser?: number | bigint;
 };
 export type SecurityContext = {
   capabilities?: Capabilities;
@@ -1277,6 +1315,7 @@ export type ServiceAccountTokenProjection = {
   audience?: string;
   expirationSeconds?: number;
   path: string;
+  user?: number | bigint;
 };
 export type ServiceList = {
   kind?: string;
@@ -1424,6 +1463,15 @@ export type VolumeDevice = {
   name: string;
   devicePath: string;
 };
+export type VolumeHealthCondition = {
+  status: string;
+  reason: string;
+  message?: string;
+};
+export type VolumeHealthStatus = {
+  healthConditions?: VolumeHealthCondition[];
+  lastTransitionTime?: Time;
+};
 export type VolumeMount = {
   name: string;
   readOnly?: boolean;
@@ -1432,6 +1480,7 @@ export type VolumeMount = {
   subPath?: string;
   mountPropagation?: string;
   subPathExpr?: string;
+  bindMountOptions?: string[];
 };
 export type VolumeMountStatus = {
   name: string;

@@ -14,11 +14,11 @@ export type FlowSchema = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  spec?: FlowSchemaSpec;
+  spec: FlowSchemaSpec;
   status?: FlowSchemaStatus;
 };
 export type FlowSchemaCondition = {
-  type?: string;
+  type: string;
   status?: string;
   lastTransitionTime?: Time;
   reason?: string;
@@ -48,7 +48,7 @@ export type LimitResponse = {
 };
 export type LimitedPriorityLevelConfiguration = {
   nominalConcurrencyShares?: number;
-  limitResponse?: LimitResponse;
+  limitResponse: LimitResponse;
   lendablePercent?: number;
   borrowingLimitPercent?: number;
 };
@@ -65,11 +65,11 @@ export type PriorityLevelConfiguration = {
   kind?: string;
   apiVersion?: string;
   metadata: ObjectMeta;
-  spec?: PriorityLevelConfigurationSpec;
+  spec: PriorityLevelConfigurationSpec;
   status?: PriorityLevelConfigurationStatus;
 };
 export type PriorityLevelConfigurationCondition = {
-  type?: string;
+  type: string;
   status?: string;
   lastTransitionTime?: Time;
   reason?: string;

@@ -62,6 +62,10 @@ export type FieldSelectorRequirement = {
   values?: string[];
 };
 export type FieldsV1 = Record<string, unknown>;
+export type GroupResource = {
+  group: string;
+  resource: string;
+};
 export type GroupVersionForDiscovery = {
   groupVersion: string;
   version: string;

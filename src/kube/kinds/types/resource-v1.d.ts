@@ -57,7 +57,7 @@ export type Device = {
   bindingConditions?: string[];
   bindingFailureConditions?: string[];
   allowMultipleAllocations?: boolean;
-  nodeAllocatableResourceMappings?: Record<string, NodeAllocatableResourceMapping>;
+  nodeAllocatableResources?: Record<string, NodeAllocatableResource>;
 };
 export type DeviceAllocationConfiguration = {
   source: string;
@@ -119,6 +119,11 @@ export type DeviceConstraint = {
 export type DeviceCounterConsumption = {
   counterSet: string;
   counters: Record<string, Counter>;
+  compatibilityGroups?: string[];
+};
+export type DeviceDerivedAttribute = {
+  name: string;
+  expression: string;
 };
 export type DeviceRequest = {
   name: string;
@@ -136,6 +141,7 @@ export type DeviceRequestAllocationResult = {
   bindingFailureConditions?: string[];
   shareID?: string;
   consumedCapacity?: Record<string, Quantity>;
+  skipNodeOperations?: string[];
 };
 export type DeviceSelector = {
   cel?: CELDeviceSelector;
@@ -148,12 +154,38 @@ export type DeviceSubRequest = {
   count?: number | bigint;
   tolerations?: DeviceToleration[];
   capacity?: CapacityRequirements;
+  derivedAttributes?: DeviceDerivedAttribute[];
 };
 export type DeviceTaint = {
   key: string;
   value?: string;
   effect: string;
   timeAdded?: Time;
+};
+export type DeviceTaintRule = {
+  kind?: string;
+  apiVersion?: string;
+  metadata: ObjectMeta;
+  spec: DeviceTaintRuleSpec;
+  status?: DeviceTaintRuleStatus;
+};
+export type DeviceTaintRuleList = {
+  kind?: string;
+  apiVersion?: string;
+  metadata?: ListMeta;
+  items: DeviceTaintRule[];
+};
+export type DeviceTaintRuleSpec = {
+  deviceSelector?: DeviceTaintSelector;
+  taint: DeviceTaint;
+};
+export type DeviceTaintRuleStatus = {
+  conditions?: Condition[];
+};
+export type DeviceTaintSelector = {
+  driver?: string;
+  pool?: string;
+  device?: string;
 };
 export type DeviceToleration = {
   key?: string;
@@ -170,15 +202,25 @@ export type ExactDeviceRequest = {
   adminAccess?: boolean;
   tolerations?: DeviceToleration[];
   capacity?: CapacityRequirements;
+  derivedAttributes?: DeviceDerivedAttribute[];
 };
 export type NetworkDeviceData = {
   interfaceName?: string;
   ips?: string[];
   hardwareAddress?: string;
 };
-export type NodeAllocatableResourceMapping = {
+export type NodeAllocatableMapping = {
   capacityKey?: string;
-  allocationMultiplier?: Quantity;
+  capacityMultiplier?: Quantity;
+  deviceMultiplier?: Quantity;
+};
+export type NodeAllocatableOverhead = {
+  perPod?: Quantity;
+  perContainer?: Quantity;
+};
+export type NodeAllocatableResource = {
+  mapping?: NodeAllocatableMapping;
+  overhead?: NodeAllocatableOverhead;
 };
 export type OpaqueDeviceConfiguration = {
   driver: string;
@@ -253,4 +295,6 @@ export type ResourceSliceSpec = {
   devices?: Device[];
   perDeviceNodeSelection?: boolean;
   sharedCounters?: CounterSet[];
+  partitionTypeAttribute?: string;
+  skipNodeOperations?: string[];
 };

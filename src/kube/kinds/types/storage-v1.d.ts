@@ -37,6 +37,7 @@ export type CSINode = {
   apiVersion?: string;
   metadata: ObjectMeta;
   spec: CSINodeSpec;
+  status?: CSINodeStatus;
 };
 export type CSINodeDriver = {
   name: string;
@@ -52,6 +53,9 @@ export type CSINodeList = {
 };
 export type CSINodeSpec = {
   drivers: CSINodeDriver[];
+};
+export type CSINodeStatus = {
+  storageHealth?: StorageHealth[];
 };
 export type CSIStorageCapacity = {
   kind?: string;
@@ -85,6 +89,18 @@ export type StorageClassList = {
   apiVersion?: string;
   metadata?: ListMeta;
   items: StorageClass[];
+};
+export type StorageHealth = {
+  name: string;
+  healthConditions?: StorageHealthCondition[];
+};
+export type StorageHealthCondition = {
+  status: string;
+  reason: string;
+  message?: string;
+  accessMode?: string;
+  volumeMode?: string;
+  lastTransitionTime?: Time;
 };
 export type TokenRequest = {
   audience: string;
