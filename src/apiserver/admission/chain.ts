@@ -11,7 +11,13 @@ import { namespaceLifecycle } from "./namespace-lifecycle.ts";
 import { validatingAdmissionPolicy } from "./validating-admission-policy.ts";
 import type { Authorizer } from "#apiserver/auth/authorizer.ts";
 import type { RbacAuthorizer } from "#apiserver/auth/rbac.ts";
-import { certificateApproval, certificateSigning, certificateSubjectRestriction } from "./certificates.ts";
+import {
+  certificateApproval,
+  certificateSigning,
+  certificateSubjectRestriction,
+  clusterTrustBundleAttest,
+  podCertificateSigning,
+} from "./certificates.ts";
 import { claimResize } from "./claim-resize.ts";
 import { deviceClaims } from "./device-claims.ts";
 import { limitRanger } from "./limit-ranger.ts";
@@ -64,6 +70,8 @@ export function admissionPlugins(options: {
     runtimeClass(registry),
     certificateApproval(authorizer),
     certificateSigning(authorizer),
+    podCertificateSigning(authorizer),
+    clusterTrustBundleAttest(authorizer),
     certificateSubjectRestriction,
     defaultIngressClassPlugin(registry),
     podTopologyLabels(registry),

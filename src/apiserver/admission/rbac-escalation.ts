@@ -39,7 +39,7 @@ export function rbacEscalation(access: { rbac: RbacAuthorizer; authorizer: Autho
 type Access = { rbac: RbacAuthorizer; authorizer: LocalAuthorizer };
 
 /** Only the garbage collector's fields may change unchecked: even a label can aggregate a role into another. */
-function guardedPart(object: KubeObject): object {
+export function guardedPart(object: KubeObject): object {
   const unguarded = { ownerReferences: null, finalizers: null, selfLink: null, managedFields: null };
   return { ...object, metadata: { ...object.metadata, ...unguarded } };
 }

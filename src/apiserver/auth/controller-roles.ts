@@ -120,6 +120,11 @@ export const controllerRules: Readonly<Record<string, readonly string[]>> = {
     "create,delete,list,patch,watch | core | pods",
     events,
   ],
+  "kube-apiserver-serving-clustertrustbundle-publisher": [
+    "attest | certificates.k8s.io | signers | kubernetes.io/kube-apiserver-serving",
+    "create,delete,list,update,watch | certificates.k8s.io | clustertrustbundles",
+    events,
+  ],
   "legacy-service-account-token-cleaner": [
     "get | core | configmaps | kube-apiserver-legacy-service-account-token-tracking",
     "delete,patch | core | secrets",
@@ -152,6 +157,7 @@ export const controllerRules: Readonly<Record<string, readonly string[]>> = {
     "get,list,watch | core | nodes",
     "patch | core | pods/status",
   ],
+  podcertificaterequestcleaner: ["delete,get,list,watch | certificates.k8s.io | podcertificaterequests"],
   "pv-protection-controller": ["get,list,update,watch | core | persistentvolumes", events],
   "pvc-protection-controller": [
     "get,list,update,watch | core | persistentvolumeclaims",

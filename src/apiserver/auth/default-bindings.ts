@@ -17,6 +17,10 @@ export const defaultClusterRoleBindings: readonly DefaultBinding[] = [
     name: "system:basic-user",
     subjects: ["group:system:authenticated"],
   },
+  {
+    name: "system:cluster-trust-bundle-discovery",
+    subjects: ["group:system:serviceaccounts"],
+  },
   ...Object.keys(controllerRules).map((name) => ({
     name: `system:controller:${name}`,
     subjects: [`sa:kube-system/${name}`],

@@ -115,6 +115,10 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
     rules: ["approve | certificates.k8s.io | signers | kubernetes.io/legacy-unknown"],
   },
   {
+    name: "system:cluster-trust-bundle-discovery",
+    rules: ["get,list,watch | certificates.k8s.io | clustertrustbundles"],
+  },
+  {
     name: "system:discovery",
     rules: ["get @ /api,/api/*,/apis,/apis/*,/healthz,/livez,/openapi,/openapi/*,/readyz,/version,/version/"],
   },
@@ -224,7 +228,9 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "get,list,watch | node.k8s.io | runtimeclasses",
       "get | resource.k8s.io | resourceclaims",
       "deletecollection | resource.k8s.io | resourceslices",
+      "get,list,watch | certificates.k8s.io | clustertrustbundles",
       "get | core | serviceaccounts",
+      "create,get,list,watch | certificates.k8s.io | podcertificaterequests",
     ],
   },
   {

@@ -100,6 +100,8 @@ export class NodeAuthorizer implements LocalAuthorizer {
         );
       case "resourceslices.resource.k8s.io":
         return this.#authorizeResourceSlice(node, attributes);
+      case "podcertificaterequests.certificates.k8s.io":
+        return this.#authorizePodCertificateRequest(node, attributes);
       case "nodes":
         if (subresource !== "" || !reads.includes(verb) || name === node) return undefined;
         return notAllowed(
@@ -127,6 +129,18 @@ export class NodeAuthorizer implements LocalAuthorizer {
     return selectsNode(node, attributes)
       ? allow
       : notAllowed("can only list/watch/deletecollection resourceslices with nodeName field selector");
+  }
+
+  #authorizePodCertificateRequest(node: string, attributes: Attributes): Decision {
+    const { verb, subresource } = attributes;
+    if (subresource !== "")
+      return notAllowed("nodes may not access the status subresource of PodCertificateRequests");
+    if (verb === "create") return allow;
+    if (verb === "get") return this.#authorizeRelated(node, attributes);
+    if (!reads.includes(verb)) return notAllowed(`nodes may not ${verb} podcertificaterequests`);
+    return selectsNode(node, attributes)
+      ? allow
+      : notAllowed("can only list/watch podcertificaterequests with nodeName field selector");
   }
 
   #authorizeGet(node: string, attributes: Attributes): Decision {

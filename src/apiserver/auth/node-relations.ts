@@ -26,7 +26,8 @@ export class NodeRelations {
   has(node: string, { group, resource, namespace, name }: Attributes): boolean {
     const spec = (): PersistentVolumeSpec & { nodeName?: string } =>
       cachedObject(this.#registry, group, resource, namespace, name)?.["spec"] ?? {};
-    if (["pods", "volumeattachments", "resourceslices"].includes(resource)) return spec().nodeName === node;
+    if (["pods", "volumeattachments", "resourceslices", "podcertificaterequests"].includes(resource))
+      return spec().nodeName === node;
     if (resource === "persistentvolumes") return this.#mounts(node, spec());
     if (this.#podReferences.has(keyOf(node, resource, namespace, name))) return true;
     const secret = `${namespace}/${name}`;

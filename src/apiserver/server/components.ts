@@ -32,7 +32,8 @@ import { ObjectStore } from "#apiserver/registry/object-store.ts";
 import { AgentProxy } from "./subresources/node-agent.ts";
 import { specialEndpoints } from "./subresources/handlers.ts";
 import { WebhookClient } from "#apiserver/admission/webhooks/webhook-client.ts";
-import { withRequestVerification } from "./signing-requests.ts";
+import type { Clock } from "#lib/base/ports.ts";
+import { withCertificateChecks } from "./certificates/certificate-checks.ts";
 import { withKeyPairWarnings } from "./tls-secrets.ts";
 
 export type Components = ReturnType<typeof createComponents>;
@@ -42,7 +43,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
   const { backend, clock, random, logger } = options;
   const hub = new WatchHub({ backend, clock, logger });
   const registry = new ResourceRegistry(hub);
-  addKinds(registry, options.kinds);
+  addKinds(registry, options.kinds, clock);
   const rbac = new RbacAuthorizer(registry);
   const authorizer = createAuthorizer(registry, rbac, options.configuredAuth);
   const secretTokens = new LegacyTokenTracker({ registry, handler, clock, logger });
@@ -142,11 +143,11 @@ function allocateServiceAddresses(
   return { firstServiceIp: clusterIps.kubernetesServiceIp, addressRepair };
 }
 
-function addKinds(registry: ResourceRegistry, builtIn: readonly AnyKind[]): void {
+function addKinds(registry: ResourceRegistry, builtIn: readonly AnyKind[], clock: Clock): void {
   const kinds = builtIn.map((each) =>
     each.plural === "customresourcedefinitions"
       ? withCrdStrategy(each)
-      : withRequestVerification(withKeyPairWarnings(withExpressionErrors(withSelectorErrors(each)))),
+      : withCertificateChecks(withKeyPairWarnings(withExpressionErrors(withSelectorErrors(each))), clock),
   );
   const byKey = new Map(kinds.map((kind) => [keyOfKind(kind), kind]));
   for (const kind of kinds) {

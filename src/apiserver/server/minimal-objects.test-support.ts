@@ -1,4 +1,6 @@
 /** The smallest valid body for every built-in resource and subresource that accepts a POST. */
+import { authorityPem } from "#lib/tls/hand-made.test-support.ts";
+import { requestSpec } from "./certificates/api.test-support.ts";
 import { validObjects } from "./valid-objects.test-support.ts";
 
 type Json = Record<string, unknown>;
@@ -29,6 +31,8 @@ const others: Readonly<Record<string, Json>> = {
   },
   bindings: binding,
   clusterrolebindings: validObjects["rolebindings"]!.object,
+  clustertrustbundles: { spec: { trustBundle: authorityPem() } },
+  podcertificaterequests: { spec: requestSpec },
   controllerrevisions: { revision: 1, data: { a: "b" } },
   csistoragecapacities: { storageClassName: "c" },
   customresourcedefinitions: {

@@ -37,6 +37,8 @@ import { replicationControllerController } from "#control-plane/controllers/work
 import { resourceQuotaController } from "#control-plane/controllers/resource-quota.ts";
 import { roleAggregationController } from "#control-plane/controllers/access/role-aggregation.ts";
 import { clusterInfoController } from "#control-plane/controllers/access/cluster-info.ts";
+import { podCertificateCleanerController } from "#control-plane/controllers/access/pod-certificate-cleaner.ts";
+import { servingTrustBundleController } from "#control-plane/controllers/access/serving-trust-bundle.ts";
 import { rootCaController } from "#control-plane/controllers/access/root-ca.ts";
 import { serviceAllocationController } from "#control-plane/controllers/services/service-allocation.ts";
 import { serviceCidrController } from "#control-plane/controllers/services/service-cidr.ts";
@@ -108,8 +110,13 @@ export function controllersFor(
     fastFailoverController(signals),
     ...(options.certificates === undefined
       ? []
-      : [certificateApprovingController, certificateSigningController(options.trust)]),
+      : [
+          certificateApprovingController,
+          certificateSigningController(options.trust),
+          servingTrustBundleController(options.trust),
+        ]),
     certificateCleanerController,
+    podCertificateCleanerController,
     bootstrapTokenCleanerController,
     clusterInfoController(options.trust),
     bootstrapSignerController,

@@ -129,6 +129,7 @@ const kindsWithoutStatus = new Set([
   "Event",
   "ControllerRevision",
   "ClusterRole",
+  "ClusterTrustBundle",
   "Lease",
   "StorageClass",
   "CSIDriver",

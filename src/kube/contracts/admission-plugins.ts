@@ -5,6 +5,7 @@ export const admissionSwitches: Readonly<Record<string, string | undefined>> = {
   CertificateApproval: "whoever may approve a certificate request may do so for every signer",
   CertificateSigning: "whoever may sign a certificate request may do so for every signer",
   CertificateSubjectRestriction: "certificates can be requested for system:masters",
+  ClusterTrustBundleAttest: "whoever may write a ClusterTrustBundle may do so for every signer",
   DefaultIngressClass: undefined,
   DefaultStorageClass: undefined,
   DefaultTolerationSeconds: "pod-failover does not apply to new pods",

@@ -31,6 +31,9 @@ const switches: Readonly<Record<string, Switch>> = {
     loops: ["horizontal-pod-autoscaler"],
   },
   "job-controller": { alias: "job" },
+  "kube-apiserver-serving-clustertrustbundle-publisher-controller": {
+    loss: "the API server's ClusterTrustBundle does not follow a key rotation",
+  },
   "namespace-controller": { alias: "namespace" },
   "node-ipam-controller": { alias: "nodeipam", loss: "new nodes get no pod addresses" },
   "node-lifecycle-controller": {
@@ -50,6 +53,7 @@ const switches: Readonly<Record<string, Switch>> = {
     loops: ["pvc-protection-controller"],
   },
   "pod-garbage-collector-controller": { alias: "podgc" },
+  "podcertificaterequest-cleaner-controller": {},
   "replicaset-controller": { alias: "replicaset" },
   "replicationcontroller-controller": { alias: "replicationcontroller", loops: ["replication-controller"] },
   "resourceclaim-controller": {

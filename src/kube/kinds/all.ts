@@ -7,6 +7,7 @@ import { apiService } from "./apiregistration/api-service.ts";
 import { binding } from "./core/binding.ts";
 import { certificateSigningRequest } from "./certificates/certificate-signing-request.ts";
 import { clusterRole } from "./rbac/cluster-role.ts";
+import { clusterTrustBundle } from "./certificates/cluster-trust-bundle.ts";
 import { componentStatus } from "./core/component-status.ts";
 import { configMap } from "./core/config-map.ts";
 import { controllerRevision } from "./apps/controller-revision.ts";
@@ -38,6 +39,7 @@ import { node } from "./core/node.ts";
 import { persistentVolume } from "./core/persistent-volume.ts";
 import { persistentVolumeClaim } from "./core/persistent-volume-claim.ts";
 import { pod } from "./core/pod.ts";
+import { podCertificateRequest } from "./certificates/pod-certificate-request.ts";
 import { podDisruptionBudget } from "./policy/pod-disruption-budget.ts";
 import { podTemplate } from "./core/pod-template.ts";
 import { priorityClass } from "./scheduling/priority-class.ts";
@@ -97,6 +99,8 @@ export const allKinds: readonly AnyKind[] = [
   cronJob,
   job,
   certificateSigningRequest,
+  clusterTrustBundle,
+  podCertificateRequest,
   ingressClass,
   ingress,
   ipAddress,

@@ -135,7 +135,7 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
   /** Warnings that are sent to every client that uses the kind. */
   deprecations?: readonly string[];
   /** Returns error details, or an empty list for a valid name. By default, a name must be a DNS subdomain. */
-  validateName?(name: string, isPrefix: boolean): string[];
+  validateName?(name: string, isPrefix: boolean, object: T): string[];
   /** Whether `generateName` is used as the name without a random suffix. */
   namesHaveNoSuffix?: boolean;
   /** Customizes how objects of this kind are deleted. */

@@ -45,7 +45,7 @@ export function creationErrors(object: KubeObject, kind: KindDefinition): FieldE
 /** Validates the metadata of a new object. Pass `path` to validate the metadata of a template. */
 export function validateMetadata(object: KubeObject, kind: NamedKind, path = "metadata"): FieldError[] {
   const { metadata } = object;
-  const errors = nameErrors(metadata, kind.validateName ?? nameRule(dnsSubdomainErrors), path);
+  const errors = nameErrors(object, kind.validateName ?? nameRule(dnsSubdomainErrors), path);
   const namespace = metadata.namespace ?? "";
   if (kind.namespaced) {
     if (namespace === "") errors.push(required(`${path}.namespace`));
@@ -69,16 +69,17 @@ function commonRules({ namespaced }: NamedKind): NamedKind {
 }
 
 function nameErrors(
-  { name = "", generateName = "" }: ObjectMeta,
+  object: KubeObject,
   check: NonNullable<KindDefinition["validateName"]>,
   path: string,
 ): FieldError[] {
-  const prefixErrors = generateName === "" ? [] : check(generateName, true);
+  const { name = "", generateName = "" } = object.metadata;
+  const prefixErrors = generateName === "" ? [] : check(generateName, true, object);
   return [
     ...prefixErrors.map((each) => invalid(`${path}.generateName`, generateName, each)),
     ...(name === ""
       ? [required(`${path}.name`, "name or generateName is required")]
-      : check(name, false).map((each) => invalid(`${path}.name`, name, each))),
+      : check(name, false, object).map((each) => invalid(`${path}.name`, name, each))),
   ];
 }
 

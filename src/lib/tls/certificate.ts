@@ -61,6 +61,16 @@ export function parseBundle(pem: string): Certificate[] {
   });
 }
 
+/** Returns undefined for what Go does not parse either, which includes trailing bytes and a negative serial number. */
+export function parseDerCertificate(der: Buffer): Certificate | undefined {
+  try {
+    const x509 = new (process.getBuiltinModule("node:crypto").X509Certificate)(der);
+    return x509.raw.equals(der) && !x509.serialNumber.startsWith("-") ? parseCertificate(x509) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Throws if an extension is malformed or repeated. */
 export function parseCertificate(x509: X509Certificate): Certificate {
   const [signed, algorithm] = derChildren(decodeDer(x509.raw)[0]);
@@ -135,6 +145,14 @@ export function decodeDer(der: Buffer): DerValue[] {
     offset = end;
   }
   return values;
+}
+
+export function encodeDer(tag: number, ...parts: Uint8Array[]): Buffer {
+  const content = Buffer.concat(parts);
+  const length: number[] = [];
+  for (let rest = content.length; rest > 0; rest >>= 8) length.unshift(rest & 0xff);
+  const header = content.length < 0x80 ? [content.length] : [0x80 + length.length, ...length];
+  return Buffer.concat([Buffer.from([tag, ...header]), content]);
 }
 
 function integer({ bytes }: DerValue): number {

@@ -13,6 +13,7 @@ import type { AdmissionPlugin, AdmissionRequest } from "../admission.ts";
 import { subjectValues } from "../request-subject.ts";
 import type { Caller, DenyReason } from "./caller.ts";
 import { checkNodeWrite } from "./nodes.ts";
+import { checkPodCertificateRequest } from "./pod-certificates.ts";
 import { checkPodWrite } from "./pods.ts";
 import { checkTokenRequest } from "./tokens.ts";
 import { checkReplicatedVolume } from "./replicated-volumes.ts";
@@ -28,6 +29,7 @@ const checks = new Map<string, (request: AdmissionRequest, caller: Caller) => De
   ["resourceslices.resource.k8s.io", checkResourceSlice],
   ["endpointslices.discovery.k8s.io", checkEndpointSlice],
   ["certificatesigningrequests.certificates.k8s.io", checkCsr],
+  ["podcertificaterequests.certificates.k8s.io", checkPodCertificateRequest],
   ["replicatedvolumes.storage.trivet.dev", checkReplicatedVolume],
 ]);
 

@@ -15,14 +15,13 @@ import {
   notSupported,
   required,
   tightened,
-  tooLong,
 } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
-import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { parsePemBlocks } from "../core/key-pair.ts";
 import { decodeBase64 } from "../core/secret.ts";
 import { keepField, objectVerbs, statusSubresource, withStatus } from "../strategy.ts";
 import { formatDuration } from "../time.ts";
+import { signerErrors } from "./signers.ts";
 
 const schemaName = "io.k8s.api.certificates.v1.CertificateSigningRequest";
 const status = withStatus<CertificateSigningRequest>(schemaName, { generation: false });
@@ -292,37 +291,4 @@ function blockProblem(type: string, body: string): string | undefined {
   if (body.trim() === "") return "found CERTIFICATE PEM block containing 0 certificates";
   // A DER certificate starts with a SEQUENCE with a long-form length, which is "MI" in base64.
   return body.trimStart().startsWith("MI") ? undefined : "x509: malformed certificate";
-}
-
-/** Validates "example.com/signer-name": a domain with at least two labels, and a path that may contain dots. */
-function signerErrors(name: string): FieldError[] {
-  const fieldPath = "spec.signerName";
-  if (name === "") return [required(fieldPath)];
-  const [domain = "", path = "", ...extra] = name.split("/");
-  if (!name.includes("/") || extra.length > 0)
-    return [
-      invalid(
-        fieldPath,
-        name,
-        "must be a fully qualified domain and path of the form 'example.com/signer-name'",
-      ),
-    ];
-  return [
-    ...(domain.length > 253 ? [tooLong(fieldPath, 253)] : []),
-    ...labelErrors(domain, dnsLabelErrors),
-    ...(domain.includes(".")
-      ? []
-      : [invalid(fieldPath, domain, "should be a domain with at least two segments separated by dots")]),
-    ...labelErrors(path, dnsSubdomainErrors),
-    ...(name.length > 571 ? [tooLong(fieldPath, 571)] : []),
-  ];
-}
-
-/** Returns the errors of the first invalid dot-separated label. */
-function labelErrors(text: string, check: (label: string) => string[]): FieldError[] {
-  const invalidLabel = text.split(".").find((each) => check(each).length > 0);
-  if (invalidLabel === undefined) return [];
-  return check(invalidLabel).map((each) =>
-    invalid("spec.signerName", text, `validating label ${JSON.stringify(invalidLabel)}: ${each}`),
-  );
 }

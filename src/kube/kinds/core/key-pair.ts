@@ -11,6 +11,7 @@ export interface KeyPair {
 
 export interface Block {
   type: string;
+  hasHeaders: boolean;
   content: string;
 }
 
@@ -54,6 +55,6 @@ export function parsePemBlocks(text: string): Block[] {
       const afterHeaders = lines.findIndex((line) => !line.includes(":"));
       const content = lines.slice(afterHeaders, end).join("").replace(/[ \t]/g, "");
       const isValid = head.endsWith("-----") && end >= 0 && findInvalidBase64Offset(content) === undefined;
-      return isValid ? [{ type: head.slice(0, -5), content }] : [];
+      return isValid ? [{ type: head.slice(0, -5), hasHeaders: afterHeaders > 0, content }] : [];
     });
 }

@@ -298,6 +298,10 @@ CSINodeDriver: Name string, NodeID string, TopologyKeys []string, Allocatable *V
 VolumeNodeResources: Count *int
 AuditAnnotation: Key string, ValueExpression string
 
+PodCertificateRequestSpec: SignerName string, PodName string, PodUID string, ServiceAccountName string,
+ ServiceAccountUID string, NodeName string, NodeUID string, MaxExpirationSeconds *int, PKIXPublicKey:pkixPublicKey any,
+ ProofOfPossession any, StubPKCS10Request any, UnverifiedUserAnnotations {}string
+
 CustomResourceDefinitionVersion: Name string, Served bool, Storage bool, Deprecated bool, DeprecationWarning *string,
  Schema *CustomResourceValidation, Subresources *CustomResourceSubresources,
  AdditionalPrinterColumns []CustomResourceColumnDefinition, SelectableFields []SelectableField

@@ -2,6 +2,7 @@
  * Decides which objects have a history for `trivet undelete` and `trivet rollback`. Objects that report current state
  * or that a controller recreates have none.
  */
+import { servingBundlePrefix } from "#kube/contracts/serving-trust-bundle.ts";
 import { publishedDigestAnnotation } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isControlled, typeOf } from "./identity.ts";
@@ -16,6 +17,7 @@ const untrackedKinds = new Set([
   "ReplicatedVolume.storage.trivet.dev",
   "VolumeAttachment.storage.k8s.io",
   "CertificateSigningRequest.certificates.k8s.io",
+  "PodCertificateRequest.certificates.k8s.io",
 ]);
 
 export function isTrackedKind(type: string): boolean {
@@ -34,6 +36,8 @@ export function isTrackedName(object: KubeObject): boolean {
   const type = typeOf(object);
   const { namespace, name } = object.metadata;
   if (type === "ConfigMap" && name === "kube-root-ca.crt") return false;
+  if (type === "ClusterTrustBundle.certificates.k8s.io" && name?.startsWith(servingBundlePrefix))
+    return false;
   if (type === "ConfigMap" && namespace === "kube-system" && name === "extension-apiserver-authentication")
     return false;
   if (namespace === "default" && name === "kubernetes" && /^(Service$|Endpoint)/.test(type)) return false;
