@@ -6,7 +6,6 @@
 const gatedFields = {
   APIServerWebhookAuthenticationToken: ["attestations"],
   AtomicWriteVolumeUserFields: ["defaultUser", "user"],
-  ClusterTrustBundleProjection: ["clusterTrustBundle"],
   ContainerStopSignals: ["stopSignal"],
   CoordinatedLeaderElection: ["strategy", "preferredHolder"],
   /** The field is dropped only if it specifies a namespace. */
@@ -25,7 +24,6 @@ const gatedFields = {
   H2CContainerProbe: ["protocol"],
   ImageVolumeWithDigest: ["volumeStatus"],
   InPlacePodVerticalScalingSchedulerPreemption: ["podPreemptionPolicy"],
-  PodCertificateRequest: ["podCertificate"],
   VolumeBindMountOptions: ["bindMountOptions"],
   VolumeLimitScaling: ["preventPodSchedulingIfMissing"],
   WorkloadWithJob: ["scheduling"],

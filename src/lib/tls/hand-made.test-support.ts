@@ -1,6 +1,6 @@
 /** Builds certificates and requests from DER, quickly and including those that no library would issue. */
 import { generateKeyPairSync, sign } from "node:crypto";
-import type { KeyObject, KeyPairKeyObjectResult } from "node:crypto";
+import type { KeyObject } from "node:crypto";
 import { encodeDer as der } from "./certificate.ts";
 
 const hex = (text: string): Buffer => Buffer.from(text, "hex");
@@ -52,7 +52,10 @@ export function namesExtension(...names: [tag: number, name: string][]): Buffer 
 }
 
 /** Returns a PKCS #10 request for a key of any type. */
-export function requestDer({ publicKey, privateKey }: KeyPairKeyObjectResult, subject = emptyName): Buffer {
+export function requestDer(
+  { publicKey, privateKey }: Record<"publicKey" | "privateKey", KeyObject>,
+  subject = emptyName,
+): Buffer {
   const algorithms: Record<string, Buffer> = {
     rsa: hex("300d06092a864886f70d01010b0500"),
     ec: hex("300a06082a8648ce3d040302"),

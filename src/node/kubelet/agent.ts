@@ -279,7 +279,7 @@ class NodeAgent implements Agent {
     this.#services.stop();
     this.#registration.close();
     this.#plugins.close();
-    this.#context.volumes.plugins.close();
+    this.#context.volumes.close();
     const { cache, probes, references, runtime, recorder } = this.#context;
     cache.close();
     probes.close();

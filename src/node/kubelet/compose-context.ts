@@ -167,7 +167,14 @@ function createVolumes(core: AgentCore, options: AgentOptions, owner: ContextOwn
     onMounted: (uid) => owner.workers().get(uid)?.requestSync(),
     onRejected: (uid, failure) => owner.workers().get(uid)?.reject(failure),
   });
-  return new VolumeManager({ ...core, plugins });
+  const certificates = {
+    ...core,
+    random: options.random ?? systemRandom,
+    metrics: options.metrics ?? new Metrics(),
+    nodeUid: () => owner.registration.uid,
+    onResponse: (uid: string) => owner.workers().get(uid)?.requestSync(),
+  };
+  return new VolumeManager({ ...core, plugins, certificates });
 }
 
 function createAdmission(core: AgentCore, hardware: NodeHardware, owner: ContextOwner): Admission {

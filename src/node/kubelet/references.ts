@@ -1,12 +1,13 @@
 /**
  * Caches the ConfigMaps and Secrets that this node's pods reference. Each object is watched by name while a pod needs
- * it, which is the access that the node authorizer allows.
+ * it, which is the access that the node authorizer allows. All ClusterTrustBundles share one watch.
  */
 import { createInformer } from "#kube/client/informer.ts";
 import type { Client, Informer, ResourceName } from "#kube/client/types.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { configMaps, secrets } from "#kube/kinds/resources.ts";
+import { clusterTrustBundles, configMaps, secrets } from "#kube/kinds/resources.ts";
+import type { ClusterTrustBundle } from "#kube/kinds/resources.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
 import { podReferences } from "./plan/volume-files.ts";
 import type { ConfigMap, Pod, Secret } from "./types.ts";
@@ -19,6 +20,8 @@ interface Watched {
 }
 
 const syncTimeoutMs = 10_000;
+const bundlesKey = `${clusterTrustBundles.plural}//`;
+const bundlesNotSynced = "ClusterTrustBundle informer has not yet synced";
 
 export class ReferenceCache {
   #client: Client;
@@ -50,6 +53,10 @@ export class ReferenceCache {
     const keys = new Set<string>();
     for (const name of names.configMaps) keys.add(this.#watch(configMaps, namespace, name, uid));
     for (const name of names.secrets) keys.add(this.#watch(secrets, namespace, name, uid));
+    if (
+      pod.spec.volumes?.some(({ projected }) => projected?.sources?.some((each) => each.clusterTrustBundle))
+    )
+      keys.add(this.#watch(clusterTrustBundles, "", "", uid));
     const required = new Set([...keys].map((key) => this.#watched.get(key)!));
     for (const { name } of pod.spec.imagePullSecrets ?? [])
       if (name) keys.add(this.#watch(secrets, namespace, name, uid));
@@ -62,6 +69,8 @@ export class ReferenceCache {
     const synced = Promise.all(pending.map(({ informer }) => informer.whenSynced()));
     if (await resolvesWithin(synced, syncTimeoutMs, this.#clock)) return;
     for (const each of pending) each.isOverdue = true;
+    if (keys.has(bundlesKey) && !this.#watched.get(bundlesKey)?.informer.synced)
+      throw new Error(bundlesNotSynced);
     if (required.values().some(({ informer }) => !informer.synced))
       throw new Error("failed to sync configmap and secret cache: timed out waiting for the condition");
   }
@@ -80,6 +89,13 @@ export class ReferenceCache {
     return this.#get<Secret>(secrets, namespace, name);
   }
 
+  /** Throws until the list is complete, because a partial list would remove certificates from pods. */
+  trustBundles(): ClusterTrustBundle[] {
+    const informer = this.#watched.get(bundlesKey)?.informer;
+    if (!informer?.synced) throw new Error(bundlesNotSynced);
+    return informer.list() as ClusterTrustBundle[];
+  }
+
   close(): void {
     for (const { informer } of this.#watched.values()) informer.stop();
     this.#watched.clear();
@@ -90,6 +106,7 @@ export class ReferenceCache {
     return watched?.informer.get(`${namespace}/${name}`) as T | undefined;
   }
 
+  /** An empty name selects all objects of a cluster-scoped resource. */
   #watch(resource: ResourceName, namespace: string, name: string, uid: string): string {
     const key = `${resource.plural}/${namespace}/${name}`;
     let watched = this.#watched.get(key);
@@ -97,8 +114,7 @@ export class ReferenceCache {
       const informer = createInformer({
         client: this.#client,
         resource,
-        namespace,
-        fieldSelector: `metadata.name=${name}`,
+        ...(name !== "" && { namespace, fieldSelector: `metadata.name=${name}` }),
         clock: this.#clock,
         logger: this.#logger,
       });

@@ -12,6 +12,12 @@ const volumes: Volume[] = [
     },
   },
   { name: "legacy", secret: { secretName: "robot", items: [{ key: "token", path: "auth/token" }] } },
+  {
+    name: "bundle",
+    projected: {
+      sources: [{ clusterTrustBundle: { signerName: "kubernetes.io/kube-apiserver-serving", path: "ca" } }],
+    },
+  },
   { name: "other", secret: { secretName: "db" } },
 ];
 const mount = (name: string, subPath = "") => ({ volumeMounts: [{ name, subPath, mountPath: "/m" }] });
@@ -48,7 +54,12 @@ test("a token in the environment or in a subPath mount stays old", () => {
 });
 
 test("a pod that was given the CA only trusts the old one", () => {
-  for (const container of [mount("access"), mount("access", "ca.crt"), variable("robot", "ca.crt")])
+  for (const container of [
+    mount("access"),
+    mount("access", "ca.crt"),
+    mount("bundle", "ca"),
+    variable("robot", "ca.crt"),
+  ])
     assert.equal(classify(container), "CA");
 });
 

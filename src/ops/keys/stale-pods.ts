@@ -1,5 +1,6 @@
 /** Finds the running pods that have kept a token or a CA certificate from before a key rotation. Pure. */
 import type { Container, KeyToPath, Volume } from "#kube/kinds/types/core-v1.d.ts";
+import { servingBundlePrefix, servingSignerName } from "#kube/contracts/serving-trust-bundle.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 
 /** Each pod is listed once, as NAMESPACE/NAME. */
@@ -84,10 +85,15 @@ function rotatedFiles(volume: Volume, rotatedKeys: RotatedKeys): KeyToPath[] {
   return [
     ...select(rotatedKeys("Secret", volume.secret?.secretName), volume.secret?.items),
     ...select(rotatedKeys("ConfigMap", volume.configMap?.name), volume.configMap?.items),
-    ...(volume.projected?.sources ?? []).flatMap(({ secret, configMap, serviceAccountToken }) => [
-      ...select(rotatedKeys("Secret", secret?.name), secret?.items),
-      ...select(rotatedKeys("ConfigMap", configMap?.name), configMap?.items),
-      ...(serviceAccountToken ? [{ key: "token", path: serviceAccountToken.path }] : []),
-    ]),
+    ...(volume.projected?.sources ?? []).flatMap(
+      ({ secret, configMap, serviceAccountToken, clusterTrustBundle: bundle }) => [
+        ...select(rotatedKeys("Secret", secret?.name), secret?.items),
+        ...select(rotatedKeys("ConfigMap", configMap?.name), configMap?.items),
+        ...(serviceAccountToken ? [{ key: "token", path: serviceAccountToken.path }] : []),
+        ...(bundle?.signerName === servingSignerName || bundle?.name?.startsWith(servingBundlePrefix)
+          ? [{ key: "ca.crt", path: bundle.path }]
+          : []),
+      ],
+    ),
   ];
 }

@@ -1,7 +1,6 @@
 /** Tests PodCertificateRequests through the API: validation, tables, selectors and the permission to sign. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
-import type { KeyPairKeyObjectResult } from "node:crypto";
 import { after, test } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { HttpUser } from "#lib/base/http.ts";
@@ -74,7 +73,7 @@ test("validates the spec", async () => {
 });
 
 test("the stub must be signed by a strong key", async () => {
-  const curve = (namedCurve: string): KeyPairKeyObjectResult => generateKeyPairSync("ec", { namedCurve });
+  const curve = (namedCurve: string) => generateKeyPairSync("ec", { namedCurve });
   const valid = requestDer(stubKeys);
   for (const [der, expected] of [
     [requestDer(stubKeys, Buffer.from("3010310e300c06035504030c0561646d696e", "hex")), /^201$/],

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { test } from "node:test";
 import { servingBundlePrefix, servingSignerName } from "#kube/contracts/serving-trust-bundle.ts";
 import { clusterTrustBundles, nodes } from "#kube/kinds/resources.ts";
+import type { NodeSystemInfo } from "#kube/kinds/types/core-v1.d.ts";
 import { World } from "../transcript.test-support.ts";
 import { servingTrustBundleController } from "./serving-trust-bundle.ts";
 
@@ -61,7 +62,7 @@ test("waits until the last node of an earlier release is upgraded or removed", (
   const { world, run } = publisher();
   const old = world.put(nodes, {
     metadata: { name: "n" },
-    status: { nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } },
+    status: { nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } as NodeSystemInfo },
   });
   assert.deepEqual(run("ca"), []);
   const trigger = servingTrustBundleController({ rootCa: () => "" }).triggers.find(

@@ -33,6 +33,7 @@ export function firstReferencedResource(pod: KubeObject): string | undefined {
     if (projected?.sources?.some((each) => each.serviceAccountToken))
       return "serviceaccounts (via projected volumes)";
     if (projected?.sources?.some((each) => each.clusterTrustBundle)) return "clustertrustbundles";
+    if (projected?.sources?.some((each) => each.podCertificate)) return "podcertificates";
   }
   return podReferences(pod)[0]?.[0];
 }

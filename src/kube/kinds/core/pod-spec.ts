@@ -54,11 +54,6 @@ export function dropDisabledPodFields(spec: PodSpec | undefined): void {
   dropGated("EvictionRequestAPI", spec);
   dropGated("GenericWorkload", spec);
   for (const volume of spec.volumes ?? []) dropDisabledVolumeFields(volume);
-  for (const volume of spec.volumes ?? [])
-    for (const source of volume.projected?.sources ?? []) {
-      dropGated("ClusterTrustBundleProjection", source);
-      dropGated("PodCertificateRequest", source);
-    }
   for (const { container } of containersOf(spec, "")) dropDisabledContainerFields(container);
 }
 

@@ -226,13 +226,19 @@ function pathsOf(items: readonly { path: string }[] | undefined, from: string): 
 }
 
 function projectedPaths(source: VolumeProjection): VirtualPath[] | undefined {
-  const { configMap, secret, downwardAPI, serviceAccountToken, clusterTrustBundle } = source;
+  const { configMap, secret, downwardAPI, serviceAccountToken, clusterTrustBundle, podCertificate } = source;
   if (configMap?.items !== undefined)
     return pathsOf(configMap.items, `ConfigMap ${JSON.stringify(configMap.name ?? "")}`);
   if (secret?.items !== undefined)
     return pathsOf(secret.items, `Secret ${JSON.stringify(secret.name ?? "")}`);
   if (downwardAPI?.items !== undefined) return pathsOf(downwardAPI.items, "DownwardAPI");
   if (serviceAccountToken !== undefined) return pathsOf([serviceAccountToken], "ServiceAccountToken");
+  if (podCertificate !== undefined)
+    return Object.entries({
+      chain: podCertificate.certificateChainPath,
+      key: podCertificate.keyPath,
+      "credential bundle": podCertificate.credentialBundlePath,
+    }).flatMap(([file, path]) => (path ? pathsOf([{ path }], `PodCertificate ${file}`) : []));
   if (clusterTrustBundle === undefined) return undefined;
   const bundle = clusterTrustBundle.name ?? clusterTrustBundle.signerName ?? "";
   return pathsOf([clusterTrustBundle], `ClusterTrustBundle ${JSON.stringify(bundle)}`);

@@ -9,6 +9,7 @@ import type {
   ServiceAccountTokenProjection,
   Volume,
 } from "#kube/kinds/types/core-v1.d.ts";
+import { podCertificateSourceErrors, trustBundleSourceErrors } from "./certificate-sources.ts";
 import { validateFieldRef, validateResourceFieldRef } from "./environment.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
 import { templateMetadataErrors } from "../metadata.ts";
@@ -263,6 +264,13 @@ function projectedErrors(volume: ProjectedVolumeSource, path: string): FieldErro
       );
     if (source.serviceAccountToken !== undefined)
       errors.push(...tokenErrors(source.serviceAccountToken, fieldPath, path));
+    const claim = (file: string): FieldError[] => checkConflict(file, file);
+    if (source.clusterTrustBundle !== undefined)
+      errors.push(
+        ...trustBundleSourceErrors(source.clusterTrustBundle, `${fieldPath}.clusterTrustBundle`, claim),
+      );
+    if (source.podCertificate !== undefined)
+      errors.push(...podCertificateSourceErrors(source.podCertificate, `${fieldPath}.podCertificate`, claim));
     if (Object.keys(source).length > 1)
       errors.push(forbidden(fieldPath, "may not specify more than 1 volume type per source"));
   }

@@ -192,7 +192,9 @@ PhotonPersistentDiskVolumeSource: PdID string, FSType:fsType string
 ProjectedVolumeSource: Sources []VolumeProjection, DefaultMode *int
 VolumeProjection: Secret *SecretProjection, DownwardAPI *DownwardAPIProjection, ConfigMap *ConfigMapProjection,
  ServiceAccountToken *ServiceAccountTokenProjection, ClusterTrustBundle *ClusterTrustBundleProjection,
- PodCertificate *any
+ PodCertificate *PodCertificateProjection
+PodCertificateProjection: SignerName string, KeyType string, MaxExpirationSeconds *int, CredentialBundlePath string,
+ KeyPath string, CertificateChainPath string, UserAnnotations {}string
 SecretProjection: :. LocalObjectReference, Items []KeyToPath, Optional *bool
 ConfigMapProjection: :. LocalObjectReference, Items []KeyToPath, Optional *bool
 DownwardAPIProjection: Items []DownwardAPIVolumeFile

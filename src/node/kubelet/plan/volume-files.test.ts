@@ -42,7 +42,7 @@ test("paths are cleaned, and cannot use reserved names or escape the volume", ()
 });
 
 test("an empty source of a projected volume adds no file", () => {
-  // The API server leaves such a source when it drops `clusterTrustBundle`.
+  // Earlier releases stored such a source when they dropped `clusterTrustBundle`.
   assert.deepEqual(tokenFile({}, "token", [{}]), ["token", 0o644, undefined]);
 });
 

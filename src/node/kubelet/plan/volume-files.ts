@@ -28,6 +28,8 @@ export interface VolumeFilesInput {
   secret(name: string): Secret | undefined;
   /** Returns a token that the caller has already requested. */
   token(source: NonNullable<Projection["serviceAccountToken"]>): string;
+  /** The content of the files of each trust bundle and pod certificate, by path. */
+  certificates?: ReadonlyMap<Projection, ReadonlyMap<string, Uint8Array>>;
 }
 
 /** Throws upstream's error if a required object or key is missing. */
@@ -167,6 +169,9 @@ function addProjection(
   else if (serviceAccountToken) {
     const data = encoder.encode(input.token(serviceAccountToken));
     files.set(serviceAccountToken.path, { data, ...tokenPermissions(input.pod.spec, defaultMode) });
+  } else if (input.certificates?.has(source)) {
+    const permissions = tokenPermissions(input.pod.spec, defaultMode);
+    for (const [path, data] of input.certificates.get(source)!) files.set(path, { data, ...permissions });
   } else if (Object.keys(source).length > 0) throw new Error("projected volume source is not implemented");
 }
 

@@ -40,6 +40,18 @@ export async function writeFilesAtomically(
   return !isCurrent;
 }
 
+/** Returns a file of the current generation, or undefined if there is none. */
+export async function readCurrentFile(directory: string, path: string): Promise<Buffer | undefined> {
+  const ignoreMissing = ignoreErrorCodes("ENOENT", "ENOTDIR");
+  await using volume = await PinnedFile.trusted(directory).catch(ignoreMissing);
+  const generation = volume && (await linkTarget(volume, dataLink));
+  if (!volume || generation === undefined || !generationName.test(generation)) return undefined;
+  await using file = await volume.descend(`${generation}/${path}`).catch(ignoreMissing);
+  if (!file?.stats.isFile()) return undefined;
+  await using handle = await file.read();
+  return await handle.readFile();
+}
+
 async function generationMatches(
   volume: PinnedFile,
   name: string,

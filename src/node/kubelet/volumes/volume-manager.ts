@@ -1,6 +1,6 @@
 /**
  * Sets up a pod's volumes and removes them with the pod. `prepare` is idempotent, so the same call also propagates
- * updates of ConfigMaps, Secrets and tokens to running pods.
+ * updates of ConfigMaps, Secrets, tokens and certificates to running pods.
  */
 import { createHash } from "node:crypto";
 import { chmod, mkdir, readdir, stat } from "node:fs/promises";
@@ -8,6 +8,7 @@ import { join } from "node:path";
 import type { PodVolume, ReleaseScope } from "#node/volumes/node-volumes.ts";
 import type { PluginVolumes } from "#node/volumes/on-demand.ts";
 import { needsPlugin, usedVolumesOf } from "#node/volumes/pod-volumes.ts";
+import type { PodCertificates, PodCertificatesOptions } from "../certificates/pod-certificates.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
@@ -21,6 +22,7 @@ import type { AgentMeter } from "../stats/meter.ts";
 import type { TokenManager, TokenSource } from "../tokens.ts";
 import type { AnyContainer, Pod } from "../types.ts";
 import { writeFilesAtomically } from "./atomic-writer.ts";
+import { readCertificateSources } from "./certificate-sources.ts";
 import { ensureEmptyDir } from "./empty-dir.ts";
 import { ensureHostPath, hostPathPluginName } from "#node/volumes/host-path.ts";
 import { ImageVolumes } from "./image-volumes.ts";
@@ -57,6 +59,7 @@ export interface VolumeManagerOptions {
   logger: Logger;
   references: ReferenceCache;
   tokens: TokenManager;
+  certificates: PodCertificatesOptions;
   node: () => NodeFacts;
   meter: AgentMeter;
 }
@@ -87,6 +90,9 @@ export class VolumeManager {
   #known = new Map<string, Map<string, KnownVolume>>();
   /** Serializes the changes to each pod's files, because `writeTokens` runs outside the pod's worker. */
   #podFiles = new KeyedMutex();
+  /** Undefined until a pod needs a certificate. */
+  #certificates: PodCertificates | undefined;
+  #isClosed = false;
 
   constructor(options: VolumeManagerOptions) {
     this.#options = options;
@@ -113,6 +119,7 @@ export class VolumeManager {
    */
   async prepare(pod: Pod, podIps: readonly string[]): Promise<PreparedVolumes> {
     const result: PreparedVolumes = { paths: new Map(), failures: [] };
+    await this.#requestCertificates(pod);
     for (const { name, path } of this.plugins.list(pod.metadata.uid)) if (path) result.paths.set(name, path);
     for (const volume of usedVolumesOf(pod).filter((each) => !needsPlugin(each))) {
       const known = this.#known
@@ -184,6 +191,7 @@ export class VolumeManager {
     await this.#podFiles.runExclusive(uid, async () => {
       this.#written.delete(uid);
       this.#known.delete(uid);
+      this.#certificates?.release(uid);
     });
     // Remove Secrets and emptyDirs first, so that they do not wait for a driver.
     await this.#directories.unmountVolumes(uid);
@@ -209,6 +217,21 @@ export class VolumeManager {
   async leftovers(): Promise<string[]> {
     const { pods, memory } = this.#options.paths;
     return [...new Set([...(await readdir(pods)), ...(await readdir(memory)), ...this.plugins.users()])];
+  }
+
+  /** Stops all background work. The volumes stay in place. */
+  close(): void {
+    this.#isClosed = true;
+    this.plugins.close();
+    this.#certificates?.close();
+  }
+
+  async #requestCertificates(pod: Pod): Promise<void> {
+    if (!usedVolumesOf(pod).some(({ projected }) => projected?.sources?.some((each) => each.podCertificate)))
+      return;
+    const { PodCertificates } = await import("../certificates/pod-certificates.ts");
+    if (!this.#isClosed)
+      await (this.#certificates ??= new PodCertificates(this.#options.certificates)).use(pod);
   }
 
   /** Gives the adopted pods their directories, and removes those that another layout or release has left. */
@@ -249,7 +272,10 @@ export class VolumeManager {
       return type && !isSetUp ? ensureHostPath(path, type) : path;
     }
     const directory = this.#apiBackedDirectory(pod, volume);
-    await this.#podFiles.runExclusive(uid, () => this.#writeFiles(pod, volume, podIps, directory));
+    const failure = await this.#podFiles.runExclusive(uid, () =>
+      this.#writeFiles(pod, volume, podIps, directory),
+    );
+    if (failure) throw failure;
     return directory;
   }
 
@@ -260,12 +286,24 @@ export class VolumeManager {
       : join(paths.podMemory(uid), name);
   }
 
-  async #writeFiles(pod: Pod, volume: Volume, podIps: readonly string[], directory: string): Promise<void> {
+  /** Returns the error of a source that has kept its previous files. */
+  async #writeFiles(
+    pod: Pod,
+    volume: Volume,
+    podIps: readonly string[],
+    directory: string,
+  ): Promise<Error | undefined> {
     const { references, tokens, node } = this.#options;
     const namespace = pod.metadata.namespace;
     const issued = new Map<TokenSource, string>();
     for (const { serviceAccountToken: source } of volume.projected?.sources ?? [])
       if (source) issued.set(source, await tokens.get(pod, source));
+    const target = { uid: pod.metadata.uid, volume, directory };
+    const { files: certificates, failure } = await readCertificateSources(
+      target,
+      references,
+      this.#certificates,
+    );
     const files = volumeFiles(volume, {
       pod,
       podIps,
@@ -273,13 +311,15 @@ export class VolumeManager {
       configMap: (name) => references.configMap(namespace, name),
       secret: (name) => references.secret(namespace, name),
       token: (source) => issued.get(source)!,
+      certificates,
     });
     const written = this.#written.getOrInsert(pod.metadata.uid, new Map());
     const digest = digestOf(files);
-    if (written.get(volume.name) === digest && (await hasFiles(directory))) return;
+    if (written.get(volume.name) === digest && (await hasFiles(directory))) return failure;
     written.delete(volume.name);
     await writeFilesAtomically(directory, files, pod.spec.securityContext?.fsGroup);
     written.set(volume.name, digest);
+    return failure;
   }
 }
 
