@@ -29,6 +29,7 @@ const keptPrefixes = [
 /** The new CA would sign a request that was already approved. */
 const deletedObjects = [
   "/registry/certificatesigningrequests/",
+  "/registry/podcertificaterequests/",
   "/registry/secrets/kube-system/bootstrap-token-",
 ];
 /** The add-on creates new passwords. */
