@@ -8,7 +8,7 @@ import { quoteValue } from "#kube/kinds/field-error.ts";
 import type { Schema } from "#kube/kinds/schema.ts";
 import { cloneJson, isObject, getOwn, setMember } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
-import { isEmbedded, preservesUnknown } from "./structural.ts";
+import { isEmbedded, preservesUnknown, schemaOfField } from "./structural.ts";
 
 const objectMetaName = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 
@@ -124,16 +124,14 @@ export function applySchemaDefaults(value: unknown, schema: Schema): void {
     return;
   }
   if (!isObject(value)) return;
-  const { properties, additionalProperties } = schema;
+  const { properties } = schema;
   for (const key of Object.keys(properties ?? {})) {
     const property = properties?.[key];
     if (property?.default === undefined) continue;
     if (getOwn(value, key) === undefined) setMember(value, key, cloneJson(property.default));
   }
   for (const key of Object.keys(value)) {
-    const fieldSchema =
-      getOwn(properties, key) ??
-      (typeof additionalProperties === "object" ? additionalProperties : undefined);
+    const fieldSchema = schemaOfField(schema, key);
     if (fieldSchema === undefined) continue;
     if (isDefaultedNull(value[key], fieldSchema)) setMember(value, key, cloneJson(fieldSchema.default));
     applySchemaDefaults(value[key], fieldSchema);

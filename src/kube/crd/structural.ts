@@ -3,7 +3,7 @@
  * to the CRD's schema, and marks it as describing maps rather than Go structs (see `markOpen`).
  */
 import type { Schema } from "#kube/kinds/schema.ts";
-import { cloneJson } from "#lib/base/json.ts";
+import { cloneJson, getOwn } from "#lib/base/json.ts";
 import { markFreeForm, markOpen } from "#kube/patch/apply/schema-tree.ts";
 
 const objectMeta: Schema = { $ref: "#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta" };
@@ -49,4 +49,11 @@ function completeSchema(schema: Schema, isAncestorPreserving = false): void {
   if (isEmbedded(schema)) addObjectFields(schema);
   if (items !== undefined) completeSchema(items, isPreserving);
   if (typeof additionalProperties === "object") completeSchema(additionalProperties, isPreserving);
+}
+
+/** Returns the schema of an object's member: its property, or else the schema of a map's values. */
+export function schemaOfField({ properties, additionalProperties }: Schema, key: string): Schema | undefined {
+  return (
+    getOwn(properties, key) ?? (typeof additionalProperties === "object" ? additionalProperties : undefined)
+  );
 }

@@ -24,7 +24,7 @@ import { goPattern } from "#kube/cel/go-pattern.ts";
 import { goFloat } from "#kube/kinds/go/strconv.ts";
 import { fitsRange, hasKnownFormat, matchesFormat } from "./formats.ts";
 import { goSyntax } from "#kube/kinds/go/json-value.ts";
-import { isEmbedded } from "./structural.ts";
+import { isEmbedded, schemaOfField } from "./structural.ts";
 
 /** `path` is "" for the root. `old` is the corresponding value in the stored object, if any. */
 export function validateValue(value: unknown, schema: Schema, path = "", old?: unknown): FieldError[] {
@@ -67,12 +67,6 @@ function isUnchanged(value: unknown, old: unknown, schema: Schema | undefined): 
     value.every((each, index) =>
       isUnchanged(each, correlatedElement(value, index, schema, old), schema.items),
     )
-  );
-}
-
-function schemaOfField({ properties, additionalProperties }: Schema, key: string): Schema | undefined {
-  return (
-    getOwn(properties, key) ?? (typeof additionalProperties === "object" ? additionalProperties : undefined)
   );
 }
 
