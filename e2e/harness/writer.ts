@@ -16,12 +16,24 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
 const pauseMs = 20;
+const idlePauseMs = 250;
+/** How long after a failed attempt a frugal writer keeps the full rate. */
+const alertMs = 1000;
+
+interface WriterOptions {
+  /** Follows a key rotation. */
+  rereadsKubeconfig?: boolean;
+  /**
+   * Writes at the full rate only while a server fails or has just returned. For tests that take minutes, where the full
+   * rate would use more CPU than everything else.
+   */
+  isFrugal?: boolean;
+}
 
 export class Writer {
   readonly #kubeconfig: string;
   readonly #endpoints: string[];
-  /** Follows a key rotation. */
-  readonly #rereadsKubeconfig: boolean;
+  readonly #options: WriterOptions;
   readonly #name: string;
   readonly #acknowledged: { name: string; atMs: number }[] = [];
   readonly #errorResponses: string[] = [];
@@ -30,13 +42,14 @@ export class Writer {
   #stopped = false;
   #done: Promise<void> | undefined;
   #lastError = "";
+  #failedAtMs = 0;
 
   /** `endpoints`: host:port of the API servers; the kubeconfig gives the credentials. */
-  constructor(name: string, kubeconfig: string, endpoints: string[], { rereadsKubeconfig = false } = {}) {
+  constructor(name: string, kubeconfig: string, endpoints: string[], options: WriterOptions = {}) {
     this.#name = name;
     this.#kubeconfig = kubeconfig;
     this.#endpoints = endpoints;
-    this.#rereadsKubeconfig = rereadsKubeconfig;
+    this.#options = options;
     this.#connect(readFileSync(kubeconfig, "utf8"));
   }
 
@@ -129,7 +142,8 @@ export class Writer {
     for (let number = 0; !this.#stopped; number++) {
       const name = `${this.#name}-${number}`;
       await this.#write(name, number);
-      await new Promise((resolve) => setTimeout(resolve, pauseMs));
+      const isIdle = this.#options.isFrugal === true && Date.now() - this.#failedAtMs > alertMs;
+      await new Promise((resolve) => setTimeout(resolve, isIdle ? idlePauseMs : pauseMs));
     }
   }
 
@@ -143,7 +157,7 @@ export class Writer {
     };
     for (let attempt = number; !this.#stopped; attempt++) {
       try {
-        if (this.#rereadsKubeconfig) this.#connect(readFileSync(this.#kubeconfig, "utf8"));
+        if (this.#options.rereadsKubeconfig) this.#connect(readFileSync(this.#kubeconfig, "utf8"));
         const target = this.#clients[attempt % this.#clients.length];
         if (target === undefined) return;
         await Promise.race([
@@ -154,6 +168,7 @@ export class Writer {
         return;
       } catch (error) {
         this.#lastError = (error as Error).message;
+        this.#failedAtMs = Date.now();
         // An earlier attempt that timed out may have succeeded.
         if (hasReason(error, "AlreadyExists")) {
           this.#acknowledged.push({ name, atMs: Date.now() });

@@ -113,6 +113,7 @@ export class Cluster {
     const endpoints = this.nodes("control-plane").map((node) => this.endpoint(node));
     const writer = new Writer(`keys${++this.#writers}`, kubeconfig, endpoints, {
       rereadsKubeconfig: true,
+      isFrugal: true,
     }).start();
     const waitForWrites = (count: number) =>
       waitFor("writes", () => writer.count >= count || assert.fail(writer.lastError));

@@ -112,6 +112,7 @@ function upgradeTests(earlier: typeof lastRelease): void {
       "upgrade",
       kubeconfig,
       nodes.slice(0, 2).map(({ address }) => `${address}:16443`),
+      { isFrugal: true },
     ).start();
   });
   after(async () => {
