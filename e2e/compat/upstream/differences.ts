@@ -48,6 +48,8 @@ export function normalizeResponse({ status, warnings, body }: ServerResponse, se
         .map((each) => JSON.parse(each) as Json);
     return value;
   }) as { details?: { causes?: Json[] }; message?: Json } & Record<string, Json>;
+  // Since 1.37, a CSINode has a status, which is empty.
+  if (masked["kind"] === "CSINode" && isDeepStrictEqual(masked["status"], {})) delete masked["status"];
   // The message only repeats the causes, which have been sorted.
   if (status >= 400 && (masked.details?.causes?.length ?? 0) > 1) delete masked.message;
   return { status, warnings: commonWarnings(warnings).sort(), body: masked as Json };

@@ -49,3 +49,15 @@ test("only a pod's automounted token is valid for a year", async (t) => {
   assert.deepEqual(await seconds({ ...mounted, audiences: ["vault"] }), { reported: 3607, valid: 3607 });
   assert.deepEqual(await seconds({ expirationSeconds }), { reported: 3607, valid: 3607 });
 });
+
+test("a TokenRequest's attestations are dropped, because their feature gate is off", async (t) => {
+  const api = testServer();
+  t.after(() => api.close());
+  const send = jsonClient(api);
+  const accounts = "/api/v1/namespaces/default/serviceaccounts";
+  await send("POST", accounts, { metadata: { name: "robot" } });
+  const spec = { attestations: { admissionReviewAPIGroups: ["*"] } };
+  const { status, body } = await send("POST", `${accounts}/robot/token?fieldValidation=Strict`, { spec });
+  assert.equal(status, 201, body.message);
+  assert.equal(body.spec.attestations, undefined);
+});

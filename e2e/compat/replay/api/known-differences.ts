@@ -1,8 +1,27 @@
 /** Lists the accepted differences between Trivet and the recorded API scenarios. */
 import type { KnownDifferences } from "../report.ts";
 
+/** The recordings are of 1.36. Since 1.37, a CSINode has a status, which is empty. */
+const csiNodeStatus = /: body(\.items\.\d+|\.rows\.0\.object)?\.status$/;
+const csiNodeScenarios = [
+  "apply/kinds/storage.k8s.io-CSINode",
+  "list/field-selectors/storage.k8s.io-CSINode",
+  ...["count", "create-full", "delete", "deletecollection", "generate-name", "names", "update"].map(
+    (name) => `crud/storage.k8s.io/CSINode/${name}`,
+  ),
+];
+
 /** The fields in which Trivet is known to differ; see docs/reference/compatibility.md. The rest of these scenarios must match. */
 export const knownDifferences: KnownDifferences = {
+  ...Object.fromEntries(csiNodeScenarios.map((name) => [`api/${name}.json`, csiNodeStatus])),
+  // These two errors quote the CSINode.
+  "api/crud/storage.k8s.io/CSINode/patch.json": new RegExp(
+    `${csiNodeStatus.source}|^change (kind|apiVersion): .*\\.message$`,
+  ),
+  // These three steps compare the CSINode as text.
+  "api/formats/kinds/storage.k8s.io-CSINode.json": new RegExp(
+    `${csiNodeStatus.source}|^(as yaml|list as yaml|pretty): body$`,
+  ),
   // kube-apiserver stores a new version for a write that changes nothing.
   "api/apply/kinds/batch-Job.json": /: body\.metadata\.resourceVersion$/,
   "api/crud/certificates.k8s.io/CertificateSigningRequest/status.json": /: body\.metadata\.resourceVersion$/,
