@@ -27,10 +27,12 @@ function withTrustAnchors(kind: AnyKind): KindDefinition<ClusterTrustBundle> {
   return {
     ...kind,
     validate: (object) => [...kind.validate!(object), ...trustAnchorErrors(object.spec.trustBundle)],
-    validateUpdate: (object, old) => [
-      ...(object.spec.trustBundle === old.spec.trustBundle ? [] : trustAnchorErrors(object.spec.trustBundle)),
-      ...kind.validateUpdate!(object, old),
-    ],
+    validateUpdate(object, old) {
+      const { trustBundle } = object.spec;
+      const added = trustBundle === old.spec.trustBundle ? [] : trustAnchorErrors(trustBundle);
+      // They follow the errors that a new object would have, and precede that of a changed signer.
+      return kind.validateUpdate!(object, old).toSpliced(kind.validate!(object).length, 0, ...added);
+    },
   };
 }
 

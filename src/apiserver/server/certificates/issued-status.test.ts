@@ -1,6 +1,6 @@
 /** Tests PodCertificateRequests through the API: validation, tables, selectors and the permission to sign. */
 import assert from "node:assert/strict";
-import { generateKeyPairSync } from "node:crypto";
+import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { after, test } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { HttpUser } from "#lib/base/http.ts";
@@ -8,6 +8,7 @@ import { nameTags } from "#lib/tls/certificate.ts";
 import { authorityPem, namesExtension, pemOf, requestDer } from "#lib/tls/hand-made.test-support.ts";
 import { jsonClient, testServer } from "../server.test-support.ts";
 import { grant, issuedStatus, outcomeOf, requestSpec, stubKeys, tableCells } from "./api.test-support.ts";
+import { issuedStatusErrors } from "./issued-status.ts";
 
 let nowMs = Date.UTC(2030, 0, 1);
 const api = testServer({ clock: { ...systemClock, nowMs: () => nowMs } });
@@ -160,6 +161,12 @@ test("validates the signer's response", async () => {
     [chain(leaf + garbage), /intermediate certificate does not parse/],
   ] as const)
     assert.match(await setStatus("checked?dryRun=All", status), expected);
+});
+
+test("a certificate with another type of key leaves no OpenSSL error behind for the next caller", () => {
+  const status = { ...issuedStatus(nowMs), certificateChain: authorityPem() };
+  assert.equal(issuedStatusErrors({ metadata: {}, spec: requestSpec, status }, nowMs).length, 1);
+  assert.throws(() => createPrivateKey("x"), { code: "ERR_OSSL_UNSUPPORTED" });
 });
 
 test("issuing and denying need the permission to sign", async () => {

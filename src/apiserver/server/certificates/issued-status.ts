@@ -48,8 +48,10 @@ function certificateOf({ content }: Block): Certificate | undefined {
 }
 
 function hasRequestedKey({ x509 }: Certificate, { spec }: PodCertificateRequest): boolean {
+  // For keys of different types, `KeyObject.equals` leaves an error in OpenSSL's queue, which fails an unrelated TLS connection.
+  const format = { type: "spki", format: "der" } as const;
   try {
-    return x509.publicKey.equals(keyOfStub(spec.stubPKCS10Request));
+    return x509.publicKey.export(format).equals(keyOfStub(spec.stubPKCS10Request).export(format));
   } catch {
     // OpenSSL decodes a certificate's key on first use.
     return false;

@@ -65,7 +65,10 @@ export class PodCertificates {
   }
 
   all(): PodCertificate[] {
-    return [...this.#byPod.values().flatMap((each) => each.values())];
+    return this.#byPod
+      .values()
+      .flatMap((each) => each.values())
+      .toArray();
   }
 
   /** Forgets the pod's keys. */

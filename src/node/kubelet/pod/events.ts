@@ -1,10 +1,10 @@
 /** Records events for a pod or one of its containers. */
-import type { AgentContext } from "../context.ts";
+import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { containerFieldPath, findContainer } from "../plan/containers.ts";
 import type { Pod } from "../types.ts";
 
 export function recordPodEvent(
-  context: Pick<AgentContext, "recorder">,
+  context: { recorder: EventRecorder },
   pod: Pod,
   type: "Normal" | "Warning",
   reason: string,
@@ -29,7 +29,7 @@ export function recordPodEvent(
 }
 
 export function recordContainerEvent(
-  context: Pick<AgentContext, "recorder">,
+  context: { recorder: EventRecorder },
   pod: Pod,
   containerName: string,
   { type, reason, message }: { type: "Normal" | "Warning"; reason: string; message: string },
