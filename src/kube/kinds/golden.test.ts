@@ -103,5 +103,7 @@ test("resources, verbs and subresources match the recorded discovery document", 
             each.resource,
           );
         }
-  assert.equal(allKinds.length, count);
+  // The recording is of 1.36.
+  const added = ["ClusterTrustBundle", "PodCertificateRequest"];
+  assert.equal(allKinds.filter(({ kind }) => !added.includes(kind)).length, count);
 });

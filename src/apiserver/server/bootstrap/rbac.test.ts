@@ -6,19 +6,29 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { jsonClient, testServer } from "../server.test-support.ts";
 import { rbacObjects } from "./rbac.ts";
 
+/** The recording is of 1.36, which has no rules for these resources, and none of these roles and bindings. */
+const addedResources = /^(clustertrustbundles|podcertificaterequests)\b/;
+const addedRoles =
+  /:(cluster-trust-bundle-discovery|kube-apiserver-serving-clustertrustbundle-publisher|podcertificaterequestcleaner)$/;
+
 test("default roles and bindings match upstream's", () => {
   const golden = JSON.parse(readRecording("facts/bootstrap-objects.json")) as Record<string, KubeObject[]>;
+  const recordedRules = (rules: unknown) =>
+    (rules as { resources?: string[] }[] | undefined)?.filter(
+      (each) => !addedResources.test(each.resources?.join() ?? ""),
+    );
   const byName = (objects: readonly KubeObject[]) =>
     new Map(
       objects.map(
         ({ metadata: { namespace, name, labels }, aggregationRule, rules, roleRef, subjects = [] }) => [
           `${namespace}/${name}`,
-          [labels, aggregationRule ?? rules, roleRef, subjects],
+          [labels, aggregationRule ?? recordedRules(rules), roleRef, subjects],
         ],
       ),
     );
+  const isRecorded = ({ metadata }: KubeObject) => !addedRoles.test(metadata.name ?? "");
   for (const { group, plural, objects } of rbacObjects())
-    assert.deepEqual(byName(objects), byName(golden[`apis/${group}/v1/${plural}`]!));
+    assert.deepEqual(byName(objects.filter(isRecorded)), byName(golden[`apis/${group}/v1/${plural}`]!));
 });
 
 test("a role of an earlier release gets the new permissions, unless an administrator has edited it", async (t) => {
