@@ -38,6 +38,7 @@ const maxTimerMs = 2 ** 31 - 1;
 export class DraDriver {
   readonly #context: HardwareContext;
   readonly #service: ServiceName;
+  readonly #healthService: ServiceName;
   readonly #channel: GrpcChannel;
   /** Device health by POOL/DEVICE. */
   #health = new Map<string, Health & { expiresAtMs: number }>();
@@ -52,6 +53,10 @@ export class DraDriver {
     this.#context = context;
     const [, service] = Object.entries(driverServices).find(([name]) => supportedVersions.includes(name))!;
     this.#service = service;
+    // The older service is tried even if it is not listed, because drivers did not have to list it.
+    this.#healthService = supportedVersions.includes(services.driverHealth.name)
+      ? services.driverHealth
+      : services.olderDriverHealth;
     this.#channel = unixChannel(endpoint, {
       onConnectionChange: () => {
         if (this.#closed) return;
@@ -120,7 +125,7 @@ export class DraDriver {
         this.#rewatch = this.#context.clock.setTimer(rewatchDelayMs, () => this.#watchHealth());
     };
     this.#stopWatching = this.#channel.watch(
-      methodOf(services.driverHealth, "NodeWatchResources"),
+      methodOf(this.#healthService, "NodeWatchResources"),
       {},
       (report: Report) => this.#updateHealth(report),
       onEnd,

@@ -24,7 +24,8 @@ export const services = {
   podResources: serviceName("pod-resources.proto", "v1.PodResourcesLister"),
   driver: serviceName("dra-v1.proto", "k8s.io.kubelet.pkg.apis.dra.v1.DRAPlugin"),
   olderDriver: serviceName("dra-v1beta1.proto", "k8s.io.kubelet.pkg.apis.dra.v1beta1.DRAPlugin"),
-  driverHealth: serviceName("dra-health.proto", "v1alpha1.DRAResourceHealth"),
+  driverHealth: serviceName("dra-health.proto", "v1.DRAResourceHealth"),
+  olderDriverHealth: serviceName("dra-health-v1alpha1.proto", "v1alpha1.DRAResourceHealth"),
 };
 
 /** Returns a connection handler for the service. Errors are returned with code Unknown, as Go servers do. */

@@ -142,6 +142,7 @@ export async function startDriver(
   name: string,
   cdiName: string,
   version: keyof typeof driverServices = "v1.DRAPlugin",
+  healthService = services.olderDriverHealth,
 ): Promise<FakeDriver> {
   type Request = { claims: { uid: string; name: string }[] };
   const device = { poolName: "pool", deviceName: "one" };
@@ -156,7 +157,7 @@ export async function startDriver(
   const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
   for (const each of [`plugins/${name}`, "plugins_registry"])
     mkdirSync(join(kubeletDir, each), { recursive: true });
-  const server = await serveOnSocket(endpoint, [driverServices[version], services.driverHealth], {
+  const server = await serveOnSocket(endpoint, [driverServices[version], healthService], {
     NodePrepareResources: createHandler("+", { devices: [{ ...device, cdiDeviceIds: [cdiName] }] }),
     NodeUnprepareResources: createHandler("-", {}),
     NodeWatchResources(stream: Stream) {
@@ -164,7 +165,7 @@ export async function startDriver(
       stream.write(report);
     },
   });
-  const plugin = { type: "DRAPlugin", name, endpoint, supportedVersions: [version] };
+  const plugin = { type: "DRAPlugin", name, endpoint, supportedVersions: [version, healthService.name] };
   const registrar = await serveRegistrar(join(kubeletDir, "plugins_registry", `${name}-reg.sock`), plugin);
   return {
     calls,

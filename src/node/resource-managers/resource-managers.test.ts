@@ -16,6 +16,7 @@ import { Checkpoint } from "./checkpoint.ts";
 import { ResourceManagers } from "./resource-managers.ts";
 import { hugePageLimits, readHugePages } from "./huge-pages.ts";
 import { readTopology } from "./host-topology.ts";
+import { services } from "./plugin-grpc.ts";
 import { FakePlugin, callKubelet, startDriver } from "./plugins.test-support.ts";
 import { listenAsKubelet } from "./sockets.ts";
 
@@ -162,7 +163,10 @@ test("with a v1beta1 DRA driver, a failed prepare is undone, health expires, and
   };
   api.put("resourceclaims", { metadata: { name: "c", namespace: "shop" }, status });
   for (const driver of [name, "other.test"])
-    api.put("resourceslices", { metadata: { name: driver }, spec: { nodeName: "n", driver } });
+    api.put("resourceslices", {
+      metadata: { name: driver },
+      spec: { nodeName: "n", driver, pool: { name: "pool" } },
+    });
   await assert.rejects(hardware.claims.prepare(pod, false), /DRA driver dra.test is not registered/);
   assert.equal(hardware.holders.size, 0);
 
@@ -193,6 +197,22 @@ test("with a v1beta1 DRA driver, a failed prepare is undone, health expires, and
   await until(() => hardware.drivers.find(name)?.isConnected === false, "the disconnect");
   await advance(31_000);
   assert.equal(await slices(), "other.test");
+});
+
+test("a DRA driver that lists the v1 health service reports through it, in whichever position", async (t) => {
+  const { hardware, kubeletDir, stack } = await setUp(t);
+  const name = "dra.test";
+  stack.adopt(
+    await startDriver(kubeletDir, name, "x.test/d=1", "v1.DRAPlugin", services.driverHealth),
+    (each) => each.close(),
+  );
+  const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
+  const supportedVersions = ["v1alpha1.DRAResourceHealth", "v1.DRAPlugin", "v1.DRAResourceHealth"];
+  await hardware.drivers.register({ type: "", name, endpoint, supportedVersions });
+  const device = { poolName: "pool", deviceName: "one", requestNames: [], cdiDeviceIds: [] };
+  assert.deepEqual(await until(() => hardware.drivers.find(name)?.healthOf(device), "the report"), {
+    health: "Healthy",
+  });
 });
 
 test("a recreated ResourceClaim is prepared only after its predecessor has been unprepared", async (t) => {
