@@ -51,7 +51,7 @@ function resultOf(
 
 /**
  * Class configuration comes first, because drivers let later entries override earlier ones. Configuration for
- * subrequests that were not chosen is omitted.
+ * subrequests that were not chosen is omitted. An entry that applies to every request lists none.
  */
 function configOf(
   { spec: { devices } }: ResourceClaim,
@@ -69,7 +69,10 @@ function configOf(
   const claimConfig = (devices.config ?? [])
     .filter((each) => each.requests === undefined || chosen.some((option) => appliesTo(each, option)))
     .map((each) => ({ source: "FromClaim", ...each }));
-  return [...classConfig, ...claimConfig];
+  return [...classConfig, ...claimConfig].map((entry) => {
+    const { requests: _, ...forAll } = entry;
+    return chosen.every((option) => appliesTo(entry, option)) ? forAll : entry;
+  });
 }
 
 /** Selects the nodes that can reach all of the devices. Returns undefined if every node can. */

@@ -29,6 +29,8 @@ export function consumedCapacityOf(
         ? (available.requestPolicy?.default ?? available.value)
         : roundUp(amount, available);
     if (consumed === undefined || compareQuantities(consumed, available.value) > 0) return undefined;
+    // Validation accepts a negative default or capacity. Such a share would make the device appear larger.
+    if (offer.device.allowMultipleAllocations && compareQuantities(consumed, 0) < 0) return undefined;
     entries.push([name, consumed]);
   }
   return Object.fromEntries(entries);
@@ -47,11 +49,12 @@ export function hasCapacityFor(
   );
 }
 
+/** A negative amount, such as one in a stored allocation, counts as zero. */
 export function sumIsWithin(amounts: readonly (string | undefined)[], limit: string): boolean {
-  const sum = amounts.reduce(
-    (total, each) => (each === undefined ? total : total + parseQuantity(each).nano),
-    0n,
-  );
+  const sum = amounts.reduce((total, each) => {
+    const nano = each === undefined ? 0n : parseQuantity(each).nano;
+    return nano > 0n ? total + nano : total;
+  }, 0n);
   return sum <= parseQuantity(limit).nano;
 }
 
@@ -66,7 +69,7 @@ export function findQualifiedName(
 }
 
 /** Rounds up to the next amount that the policy allows. Returns undefined if there is none. */
-function roundUp(amount: string, { requestPolicy: policy }: DeviceCapacity): string | undefined {
+function roundUp(amount: string, { value, requestPolicy: policy }: DeviceCapacity): string | undefined {
   if (policy?.validValues !== undefined)
     return policy.validValues.find((each) => compareQuantities(amount, each) <= 0);
   const { min, max, step } = policy?.validRange ?? {};
@@ -78,10 +81,10 @@ function roundUp(amount: string, { requestPolicy: policy }: DeviceCapacity): str
       bigint,
       bigint,
     ];
-    consumed = formatQuantity({
-      nano: minNano + ((amountNano - minNano + stepNano - 1n) / stepNano) * stepNano,
-      format: "BinarySI",
-    });
+    const nano = minNano + ((amountNano - minNano + stepNano - 1n) / stepNano) * stepNano;
+    // Compare before formatting, because parsing the text would cap it at the largest int64.
+    if (nano > parseQuantity(value).nano) return undefined;
+    consumed = formatQuantity({ nano, format: parseQuantity(step).format });
   }
   return max !== undefined && compareQuantities(consumed, max) > 0 ? undefined : consumed;
 }

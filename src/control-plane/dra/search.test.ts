@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import fc from "fast-check";
 import type {
   CapacityRequestPolicy,
   Device,
@@ -191,6 +192,47 @@ test("a request policy rounds amounts up", () => {
     assert.equal(shared(policy).allocate([share("a", amount)]), expected);
 });
 
+test("a rounded amount has the format of the step", () => {
+  const cluster = shared({ validRange: { min: "1G", step: "1G" } });
+  assert.equal(cluster.allocate([share("a", "1500M")]), "a=d0:2G");
+});
+
+test("an amount that exceeds the largest int64 after rounding is not allocated", () => {
+  const memory = { value: "9223372036854775807", requestPolicy: { validRange: { min: "0", step: "5E" } } };
+  const device = { name: "d0", allowMultipleAllocations: true, capacity: { memory } };
+  assert.equal(new Cluster({ devices: [device] }).allocate([share("a", "6E")]), noFit);
+});
+
+test("a negative default is not allocated, and a stored negative share frees no capacity", () => {
+  const cluster = shared({ default: "-1" });
+  assert.equal(cluster.allocate(one), noFit);
+  const stored = { request: "a", driver, pool: "pool", device: "d0", shareID: "s" };
+  const results = [{ ...stored, consumedCapacity: { memory: "-8Gi" } }];
+  cluster.inventory.reserve("stored", { devices: { results } });
+  assert.equal(cluster.allocate([share("a", "8Gi")]), "a=d0:8Gi");
+  assert.equal(cluster.allocate([share("a", "1Gi")]), noFit);
+});
+
+test("no sequence of requests overbooks a shared device, whatever its policy", () => {
+  const amount = fc.integer({ min: -8, max: 12 }).map(String);
+  const validRange = fc.record({ min: amount, step: fc.constantFrom("1", "3") }, { requiredKeys: ["min"] });
+  const policy = fc.record({ default: amount, validRange }, { requiredKeys: [] });
+  fc.assert(
+    fc.property(amount, policy, fc.array(fc.option(amount)), (value, requestPolicy, amounts) => {
+      const capacity = { memory: { value, requestPolicy } };
+      const cluster = new Cluster({ devices: [{ name: "d0", allowMultipleAllocations: true, capacity }] });
+      let free = Number(value);
+      for (const each of amounts) {
+        const result = cluster.allocate(each === null ? one : [share("a", each)]);
+        if (result === noFit) continue;
+        const consumed = Number(result.split(":")[1]);
+        assert.ok(consumed >= 0 && consumed <= free, `${result} with ${free} free`);
+        free -= consumed;
+      }
+    }),
+  );
+});
+
 test("partitions draw on shared counters", () => {
   const devices = Object.entries({ whole: "8", left: "4", right: "4" }).map(([name, value]) => ({
     name,
@@ -229,7 +271,7 @@ test("a claim holds at most 32 devices", () => {
   const cluster = new Cluster(onNuma(...Array<number>(40).fill(0)));
   assert.throws(
     () => cluster.allocate([request("a", { count: 32 }), request("b")]),
-    /33 exceeds the claim limit of 32/,
+    /claim default\/claim, request b: adding 1 devices exceeds the claim limit of 32, with 32 already accounted for$/,
   );
   assert.equal(cluster.allocate([request("a", { count: 32 })]).split(" ").length, 32);
 });

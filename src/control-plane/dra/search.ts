@@ -74,17 +74,15 @@ class Search {
 
   run(): DevicePick[] | undefined {
     const minCounts = new Map<AllocationTask["claim"], number>();
-    for (const { claim, options } of this.#tasks)
-      minCounts.set(
-        claim,
-        (minCounts.get(claim) ?? 0) + Math.min(...options.map((each) => this.#countOf(each))),
-      );
     let total = 0;
-    for (const [claim, count] of minCounts) {
-      if (count > maxDevicesPerClaim)
+    for (const { claim, options } of this.#tasks) {
+      const earlier = minCounts.get(claim) ?? 0;
+      const count = Math.min(...options.map((each) => this.#countOf(each)));
+      if (earlier + count > maxDevicesPerClaim)
         throw new AllocationError(
-          `claim ${claimKey(claim)}: number of requested devices ${count} exceeds the claim limit of ${maxDevicesPerClaim}`,
+          `claim ${claimKey(claim)}, request ${options[0]?.request}: adding ${count} devices exceeds the claim limit of ${maxDevicesPerClaim}, with ${earlier} already accounted for`,
         );
+      minCounts.set(claim, earlier + count);
       total += count;
     }
     return !this.#hasFewerThan(total) && this.#solve(0) ? this.#picks : undefined;
