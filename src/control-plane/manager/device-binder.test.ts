@@ -90,6 +90,21 @@ test("a delayed allocation is rejected after its device was allocated to another
   assert.equal((await send({ ...request, signal: new AbortController().signal })).status, 409);
 });
 
+test("a pod that needs no extended resource claim loses the status of an earlier attempt", async (context) => {
+  const { client, pod } = await cluster(context, {});
+  const containers = [{ name: "c", image: "i", resources: { limits: { "gpu.io/gpu": "1" } } }];
+  const spec = { containers, tolerations: [{ operator: "Exists" }], schedulingGates: [{ name: "wait" }] };
+  await client.create(pods, { metadata: { name: "p", namespace }, spec });
+  const requestMappings = [{ containerName: "c", resourceName: "gpu.io/gpu", requestName: "r" }];
+  const status = { extendedResourceClaimStatus: { resourceClaimName: "deleted", requestMappings } };
+  await client.patch(pods, namespace, "p", "merge", { status }, { subresource: "status" });
+  const withPlugin = { status: { allocatable: { "gpu.io/gpu": "1" } } };
+  await client.patch(nodes, undefined, "a", "merge", withPlugin, { subresource: "status" });
+  await client.patch(pods, namespace, "p", "merge", { spec: { schedulingGates: null } });
+  await until(() => pod("p")?.spec.nodeName, "the pod's node");
+  assert.equal(pod("p")?.status.extendedResourceClaimStatus, undefined);
+});
+
 test("all pods that wait for a shared claim reserve it once it is created", async (context) => {
   const { pod, claim, addClaim, addPod } = await cluster(context, {});
   const names = ["a", "b", "c", "d", "e", "f", "g", "h"];

@@ -103,8 +103,10 @@ export class PodBinder {
     const { writer, devices } = this.#parts;
     const requestMappings = grants.at(-1)?.mappings;
     const generated = requestMappings && { resourceClaimName: claims.at(-1)!.metadata.name, requestMappings };
+    // The API server ignores a null for this field, and removes the field if it is empty.
+    const emptied = { resourceClaimName: null, requestMappings: null };
     if (generated || pod.status.extendedResourceClaimStatus)
-      await writer.patchStatus(pod, { extendedResourceClaimStatus: generated ?? null });
+      await writer.patchStatus(pod, { extendedResourceClaimStatus: generated ?? emptied });
     if (devices.areReady(claims)) return;
     await writer.nominate(pod, nodeName);
     writer.record(

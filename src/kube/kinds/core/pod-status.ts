@@ -1,4 +1,5 @@
 /** Prepares and validates updates to the `pods/status` subresource. */
+import { isExplicitlyEmpty } from "../decode.ts";
 import { dropGated } from "../feature-gates.ts";
 import { goPrinted } from "../go/go-print.ts";
 import type { PodSpec, PodStatus } from "#kube/kinds/types/core-v1.d.ts";
@@ -24,8 +25,24 @@ export function preparePodStatus(object: PodObject, old: PodObject): void {
   else object.metadata.ownerReferences = old.metadata.ownerReferences;
   object.status ??= {};
   if (!object.status.qosClass) object.status.qosClass = old.status?.qosClass ?? qosClassOf(object.spec);
+  keepClaimStatuses(object.status, old);
   keepObservedGenerations(object.status, old.status ?? {});
   dropDisabledFields(object.status);
+}
+
+/**
+ * Preserves the names of the pod's ResourceClaims, which older clients would clear. Only an empty value removes them.
+ * Unlike upstream, that also works for the extended resource claim of an unbound pod: after a failed attempt, the
+ * scheduler may choose a node whose device plugin provides the resource.
+ */
+function keepClaimStatuses(status: PodStatus, old: PodObject): void {
+  const { resourceClaimStatuses: declared, extendedResourceClaimStatus: extended } = old.status ?? {};
+  if (declared && !isExplicitlyEmpty(status, "resourceClaimStatuses"))
+    status.resourceClaimStatuses ??= declared;
+  if (extended === undefined) return;
+  const { resourceClaimName, requestMappings } = (status.extendedResourceClaimStatus ??= extended);
+  if (!resourceClaimName && !requestMappings?.length && !old.spec.nodeName)
+    delete status.extendedResourceClaimStatus;
 }
 
 /** Preserves observedGeneration, which older clients would clear. Conditions of the same type are matched in order. */

@@ -1,6 +1,6 @@
 /** Validates a capacity request policy, which limits the amounts that claims can request from a shared device. */
 import type { CapacityRequestPolicy } from "#kube/kinds/types/resource-v1.d.ts";
-import { type FieldError, forbidden, invalid, required } from "../field-error.ts";
+import { type FieldError, forbidden, invalid, required, tightened } from "../field-error.ts";
 import {
   addQuantities,
   compareQuantities,
@@ -75,13 +75,13 @@ function rangeErrors(
   if (min === undefined) return [required(`${path}.min`, "required when validRange is defined")];
   const errors = [
     ...errorIfGreater(min, capacity, `${path}.min`, `min is larger than capacity value: ${capacity}`),
-    ...errorIfGreater(min, defaultValue, `${path}.min`, `default is less than min: ${min}`, defaultValue),
+    ...errorIfGreater(min, defaultValue, `${path}.default`, `default is less than min: ${min}`, defaultValue),
   ];
   if (max !== undefined)
     errors.push(
       ...errorIfGreater(min, max, `${path}.max`, `min is larger than max: ${max}`),
       ...errorIfGreater(max, capacity, `${path}.max`, `max is larger than capacity value: ${capacity}`),
-      ...errorIfGreater(defaultValue, max, `${path}.max`, `default is more than max: ${max}`),
+      ...errorIfGreater(defaultValue, max, `${path}.default`, `default is more than max: ${max}`),
     );
   if (step === undefined) return errors;
   const fieldPath = `${path}.step`;
@@ -97,12 +97,25 @@ function rangeErrors(
       step,
     ),
   );
+  const outOfBounds = Object.entries({ default: defaultValue, min, max, step }).flatMap(([field, value]) =>
+    value === undefined ? [] : boundsErrors(value, `${path}.${field}`),
+  );
+  if (outOfBounds.length > 0) return [...errors, ...tightened(outOfBounds)];
   for (const value of max === undefined ? [defaultValue] : [defaultValue, max])
     if ((quantityValue(value) - quantityValue(min)) % quantityValue(step) !== 0)
       errors.push(
         invalid(fieldPath, value, `value is not a multiple of a given step (${step}) from (${min})`),
       );
   return errors;
+}
+
+function boundsErrors(amount: string, path: string): FieldError[] {
+  if (compareQuantities(amount, 0) < 0) return [invalid(path, amount, "must be greater than or equal to 0")];
+  // Parsing caps a quantity at the limit, so only its text, such as "10E", shows that it is larger.
+  const limit = "9223372036854775807";
+  return amount !== limit && compareQuantities(amount, limit) === 0
+    ? [invalid(path, amount, `must not be larger than ${limit}`)]
+    : [];
 }
 
 function errorIfGreater(

@@ -151,7 +151,7 @@ function modeErrors({ allocationMode: mode, count = 0 }: ExactDeviceRequest, pat
     : [invalid(`${path}.count`, count, "must not be specified when allocationMode is 'All'")];
 }
 
-function tolerationErrors(
+export function tolerationErrors(
   { key, operator, value = "", effect }: DeviceToleration,
   path: string,
 ): FieldError[] {

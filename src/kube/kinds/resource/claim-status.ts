@@ -13,7 +13,7 @@ import { type FieldError, forbidden, invalid, notSupported, required, tooMany } 
 import { goPrinted } from "../go/go-print.ts";
 import { dnsLabelErrors } from "../names.ts";
 import { interfaceAddressErrors } from "../strict-ip.ts";
-import { maxDevicesPerClaim, referenceErrors, referencesErrors } from "./claim-spec.ts";
+import { maxDevicesPerClaim, referenceErrors, referencesErrors, tolerationErrors } from "./claim-spec.ts";
 import {
   bindingConditionErrors,
   configurationErrors,
@@ -102,6 +102,7 @@ function allocationErrors(
       ...referenceErrors(result.request, `${itemPath}.request`, spec),
       ...deviceNameErrors(result, itemPath),
       ...bindingConditionErrors(result, itemPath),
+      ...listErrors(result.tolerations, `${itemPath}.tolerations`, Infinity, tolerationErrors),
       ...shareErrors(result, itemPath),
     ]),
     ...listErrors(devices.config, `${path}.devices.config`, 64, (config, itemPath) => [

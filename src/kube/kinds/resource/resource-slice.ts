@@ -46,6 +46,7 @@ export const resourceSlice = defineKind<ResourceSlice>({
   fieldSelectors: {
     "spec.nodeName": ({ spec }) => spec.nodeName ?? "",
     "spec.driver": ({ spec }) => spec.driver,
+    "spec.pool.name": ({ spec }) => spec.pool.name,
   },
   columns: [
     nameColumn,
