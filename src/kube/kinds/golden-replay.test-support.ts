@@ -252,7 +252,10 @@ function compare(step: Step, target: Target, outcome: Outcome): string[] {
       return [`422 ${error.message}\n     expected ${expected.status} ${messageOf(recorded)}`];
     const causes = (recorded["details"] as { causes?: Json[] } | undefined)?.causes ?? [];
     const actualCauses = (error.details?.causes ?? []).map(causeText);
-    const expectedCauses = causes.map(causeText);
+    // Since 1.37, a default outside its range is reported at the default.
+    const expectedCauses = causes.map((each) =>
+      causeText(each).replace(/(?<=validRange\.)(min|max)(?= \|.*: default is (less|more) than )/, "default"),
+    );
     return [
       ...expectedCauses.filter((each) => !actualCauses.includes(each)).map((each) => `missing ${each}`),
       ...actualCauses.filter((each) => !expectedCauses.includes(each)).map((each) => `extra   ${each}`),
