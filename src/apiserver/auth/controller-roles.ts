@@ -59,6 +59,8 @@ export const controllerRules: Readonly<Record<string, readonly string[]>> = {
     "get,list,watch | resource.k8s.io | resourceslices",
     "get,list,watch | resource.k8s.io | deviceclasses",
     events,
+    "patch,update | resource.k8s.io | devicetaintrules/status",
+    "get,list,watch | resource.k8s.io | devicetaintrules",
   ],
   "disruption-controller": [
     "get,list,watch | apps,extensions | deployments",

@@ -183,6 +183,7 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "get,list,watch | resource.k8s.io | resourceslices",
       "create,delete | resource.k8s.io | resourceclaims",
       "patch,update | resource.k8s.io | resourceclaims/binding",
+      "get,list,watch | resource.k8s.io | devicetaintrules",
     ],
   },
   {

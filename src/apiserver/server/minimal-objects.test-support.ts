@@ -56,6 +56,7 @@ const others: Readonly<Record<string, Json>> = {
     reportingController: "example.com/test",
     reportingInstance: "test",
   },
+  devicetaintrules: { spec: { taint: { key: "k", effect: "None" } } },
   ingressclasses: { spec: { controller: "example.com/c" } },
   ipaddresses: { spec: { parentRef: { resource: "pods", name: "p" } } },
   localsubjectaccessreviews: { spec: { user: "u", resourceAttributes } },

@@ -16,7 +16,7 @@ import type { ApiServer } from "./server.ts";
 const administrator = { name: "admin", groups: ["system:masters"] };
 
 /** Its timers do not keep the process alive, so a test need not close the server. */
-const backgroundClock: Clock = {
+export const backgroundClock: Clock = {
   ...systemClock,
   setTimer(delayMs, callback) {
     const timer = systemClock.setTimer(delayMs, callback);

@@ -4,8 +4,13 @@
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { classResourcePrefix, poolKey } from "#kube/kinds/resource/claim-consumers.ts";
-import type { AllocationResult, DeviceRequestAllocationResult } from "#kube/kinds/types/resource-v1.d.ts";
-import type { DeviceClass, ResourceSlice } from "#kube/kinds/resources.ts";
+import { selectsDevice } from "#kube/kinds/resource/taint-selector.ts";
+import type {
+  AllocationResult,
+  DeviceRequestAllocationResult,
+  DeviceTaint,
+} from "#kube/kinds/types/resource-v1.d.ts";
+import type { DeviceClass, DeviceTaintRule, ResourceSlice } from "#kube/kinds/resources.ts";
 import type { ResourceClaim } from "#kube/kinds/resource/types.ts";
 import { deviceId, buildPool, reachesNode } from "./pool.ts";
 import type { DeviceOffer, Pool } from "./pool.ts";
@@ -30,6 +35,9 @@ export class Inventory {
   /** Keyed by node name, or by "" for pools that are not tied to one node. Reset when a slice changes. */
   #poolsByNode: Map<string, Pool[]> | undefined;
   #reachable = new WeakMap<KubeObject, ReachableDevices>();
+  readonly #rules = new Map<string, DeviceTaintRule>();
+  /** A cache, which is reset when a rule changes. */
+  #taints = new WeakMap<DeviceOffer, DeviceTaint[]>();
   /** Both maps are keyed by claim UID. */
   readonly #stored = new Map<string, AllocationResult>();
   readonly #reserved = new Map<string, AllocationResult>();
@@ -54,6 +62,12 @@ export class Inventory {
     }
     this.#poolsByNode = undefined;
     this.#reachable = new WeakMap();
+  }
+
+  onRule(rule: DeviceTaintRule | undefined, old: DeviceTaintRule | undefined): void {
+    if (old !== undefined) this.#rules.delete(old.metadata.name);
+    if (rule !== undefined) this.#rules.set(rule.metadata.name, rule);
+    this.#taints = new WeakMap();
   }
 
   onClaim(claim: ResourceClaim | undefined, old: ResourceClaim | undefined): void {
@@ -95,6 +109,16 @@ export class Inventory {
   /** Returns the device's allocations. Admin access is excluded, because it does not consume the device. */
   usesOf({ id }: DeviceOffer): readonly DeviceRequestAllocationResult[] {
     return this.#uses.get(id) ?? noUses;
+  }
+
+  /** Returns the taints that a request must tolerate, from the device's slice and from DeviceTaintRules. */
+  taintsOf(offer: DeviceOffer): readonly DeviceTaint[] {
+    return this.#taints.getOrInsertComputed(offer, () => {
+      const rules = this.#rules.values().filter((rule) => selectsDevice(rule, offer.reference));
+      return [...(offer.device.taints ?? []), ...rules.map(({ spec }) => spec.taint)].filter(
+        ({ effect }) => effect === "NoSchedule" || effect === "NoExecute",
+      );
+    });
   }
 
   /** Devices are ordered by pool name. Pools with binding conditions come last. */

@@ -164,6 +164,32 @@ test("a taint must be tolerated, unless its effect is None", () => {
   assert.equal(tainted("None").allocate(one), "a=d0");
 });
 
+test("a rule bars exactly the devices that its selector matches, until it is deleted", () => {
+  const fields = {
+    driver: fc.constantFrom(driver, "other.io"),
+    pool: fc.constantFrom("pool", "b"),
+    device: fc.constantFrom("d0", "d1"),
+  };
+  const selector = fc.option(fc.record(fields, { requiredKeys: [] }));
+  const effects = fc.constantFrom("None", "NoSchedule", "NoExecute", "Unknown");
+  fc.assert(
+    fc.property(selector, effects, (deviceSelector, effect) => {
+      const cluster = new Cluster(onNuma(0));
+      const spec = { ...(deviceSelector && { deviceSelector }), taint: { key: "bad", effect } };
+      const rule = { metadata: { name: "bad", uid: "1" }, spec, status: {} };
+      const matches =
+        deviceSelector &&
+        Object.values(deviceSelector).every((each) => [driver, "pool", "d0"].includes(each));
+      const bars = matches && ["NoSchedule", "NoExecute"].includes(effect);
+      const admin = [request("a", { adminAccess: true })];
+      cluster.inventory.onRule(rule, undefined);
+      assert.equal(cluster.allocate(admin), bars ? noFit : "a=d0");
+      cluster.inventory.onRule(undefined, rule);
+      assert.equal(cluster.allocate(admin), "a=d0");
+    }),
+  );
+});
+
 test("shares add up within a claim and across claims", () => {
   const cluster = shared();
   assert.equal(cluster.allocate([share("a", "5Gi"), share("b", "4Gi")]), noFit);

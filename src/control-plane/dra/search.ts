@@ -176,10 +176,7 @@ class Search {
   /** Applies the checks that do not depend on the search's other choices. */
   #isAvailable({ spec: wish }: RequestOption, offer: DeviceOffer): boolean {
     if (wish.adminAccess !== true && this.#isAllocated(offer)) return false;
-    return (
-      offer.device.taints?.every((each) => each.effect === "None" || tolerates(wish.tolerations, each)) ??
-      true
-    );
+    return this.#inventory.taintsOf(offer).every((each) => tolerates(wish.tolerations, each));
   }
 
   /** Checks `shareID`, because a driver can change `allowMultipleAllocations` while the device is in use. */

@@ -9,6 +9,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import {
   deviceClasses,
+  deviceTaintRules,
   nodes,
   pods,
   resourceClaims,
@@ -103,6 +104,21 @@ test("a pod that needs no extended resource claim loses the status of an earlier
   await client.patch(pods, namespace, "p", "merge", { spec: { schedulingGates: null } });
   await until(() => pod("p")?.spec.nodeName, "the pod's node");
   assert.equal(pod("p")?.status.extendedResourceClaimStatus, undefined);
+});
+
+test("a pod that a rule bars is bound as soon as the rule loses its empty selector", async (context) => {
+  const { client, pod, addClaim, addPod } = await cluster(context, {});
+  const spec = { deviceSelector: {}, taint: { key: "bad", effect: "NoSchedule" } };
+  await client.create(deviceTaintRules, { metadata: { name: "bad" }, spec });
+  await addClaim("c");
+  await addPod("p", "c");
+  const message = await until(
+    () => pod("p") && podCondition(pod("p")!, "PodScheduled")?.message,
+    "the failure",
+  );
+  assert.match(message, /cannot allocate all claims/);
+  await client.patch(deviceTaintRules, undefined, "bad", "merge", { spec: { deviceSelector: null } });
+  await until(() => pod("p")?.spec.nodeName, "the pod's node");
 });
 
 test("all pods that wait for a shared claim reserve it once it is created", async (context) => {

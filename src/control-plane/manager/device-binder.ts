@@ -28,7 +28,13 @@ import type { ResourceClaim } from "#kube/kinds/resource/types.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import type { ClusterChange } from "#control-plane/scheduler/queueing-hints.ts";
 import type { NodeInfo } from "#control-plane/scheduler/types.ts";
-import { deviceClasses, pods, resourceClaims, resourceSlices } from "#kube/kinds/resources.ts";
+import {
+  deviceClasses,
+  deviceTaintRules,
+  pods,
+  resourceClaims,
+  resourceSlices,
+} from "#kube/kinds/resources.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import type { SharedView } from "./shared-view.ts";
 
@@ -71,6 +77,11 @@ export class DeviceBinder {
     watch(resourceSlices, (slice, old) => {
       this.#inventory.onSlice(slice, old);
       changed("devices");
+    });
+    watch(deviceTaintRules, (rule, old) => {
+      if (rule?.metadata.generation === old?.metadata.generation) return;
+      this.#inventory.onRule(rule, old);
+      if (old !== undefined) changed("devices");
     });
     watch(resourceClaims, (claim, old) => {
       this.#inventory.onClaim(claim, old);

@@ -8,6 +8,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { disabledLoops } from "#kube/contracts/controller-selection.ts";
+import { deviceTaintRules } from "#kube/kinds/resources.ts";
 import { controllersFor } from "./control-loops.ts";
 import { startManager } from "./manager.ts";
 import type { Manager, ManagerOptions } from "./manager.ts";
@@ -68,6 +69,51 @@ test("controllers run only while this node is the leader", async (t) => {
   await until(() => api.get("serviceaccounts", "b/default") !== undefined, "the service account");
   await manager.close();
   await until(() => api.watchCount === 0, "the watches to close");
+});
+
+test("a DeviceTaintRule evicts a pod, and gets its condition next to those of others", async (t) => {
+  const { api, lead } = start(t, "device-taint-eviction-controller");
+  const metadata = { name: "p", namespace: "default" };
+  const spec = {
+    nodeName: "a",
+    terminationGracePeriodSeconds: 30,
+    resourceClaims: [{ name: "d", resourceClaimName: "p" }],
+    containers: [{ name: "c", image: "i" }],
+  };
+  api.put("pods", { apiVersion: "v1", kind: "Pod", metadata, spec, status: { phase: "Running" } });
+  const results = [{ request: "r", driver: "gpu.io", pool: "a", device: "d" }];
+  const status = {
+    allocation: { devices: { results } },
+    reservedFor: [{ resource: "pods", name: "p", uid: "p" }],
+  };
+  api.put("resourceclaims", { metadata, spec: { devices: {} }, status });
+  const rule = await api.client.create(deviceTaintRules, {
+    metadata: { name: "bad" },
+    spec: { deviceSelector: { driver: "gpu.io" }, taint: { key: "bad", effect: "NoExecute" } },
+  });
+  const conditions = [
+    {
+      type: "Testing",
+      status: "True",
+      reason: "Test",
+      message: "",
+      lastTransitionTime: "2020-01-01T00:00:00Z",
+    },
+  ];
+  await api.client.update(deviceTaintRules, { ...rule, status: { conditions } }, { subresource: "status" });
+  lead({ leading: true, term: 2 });
+  await until(() => api.get("pods", "default/p")?.metadata.deletionTimestamp, "the eviction");
+  const reported = await until(async () => {
+    const current = await api.client.get(deviceTaintRules, undefined, "bad");
+    return current.status.conditions?.some(({ type }) => type === "EvictionInProgress") === true && current;
+  }, "the condition");
+  assert.deepEqual(reported.status.conditions?.map(({ type }) => type).sort(), [
+    "EvictionInProgress",
+    "Testing",
+  ]);
+  assert.ok(
+    reported.metadata.managedFields?.some(({ manager }) => manager === "device-taint-eviction-controller"),
+  );
 });
 
 test("only the selected controllers run, and the cluster setting changes them within a term", async (t) => {

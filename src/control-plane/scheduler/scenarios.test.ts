@@ -18,7 +18,13 @@ import type { Demand, ClaimAllocation } from "#control-plane/dra/demand.ts";
 import { Inventory } from "#control-plane/dra/inventory.ts";
 import { AllocationError } from "#control-plane/dra/search.ts";
 import { withReservation } from "#kube/kinds/resource/claim-consumers.ts";
-import { deviceClasses, pods, resourceClaims, resourceSlices } from "#kube/kinds/resources.ts";
+import {
+  deviceClasses,
+  deviceTaintRules,
+  pods,
+  resourceClaims,
+  resourceSlices,
+} from "#kube/kinds/resources.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import { SchedulerCache } from "#control-plane/manager/scheduler-cache.ts";
 import { schedule } from "./schedule.ts";
@@ -120,6 +126,7 @@ function demandIn(world: World, pod: Pod): Demand | "waits" | undefined {
   const inventory = new Inventory();
   for (const each of world.list(deviceClasses)) inventory.onClass(each, undefined);
   for (const each of world.list(resourceSlices)) inventory.onSlice(each, undefined);
+  for (const each of world.list(deviceTaintRules)) inventory.onRule(each, undefined);
   for (const each of world.list(resourceClaims)) inventory.onClaim(each, undefined);
   const claims = {
     byName: (name: string) => world.get(resourceClaims, pod.metadata.namespace, name),

@@ -46,6 +46,7 @@ import { priorityClass } from "./scheduling/priority-class.ts";
 import { priorityLevelConfiguration } from "./flowcontrol/priority-level-configuration.ts";
 import { replicaSet } from "./apps/replica-set.ts";
 import { replicationController } from "./core/replication-controller.ts";
+import { deviceTaintRule } from "./resource/device-taint-rule.ts";
 import { resourceClaim } from "./resource/resource-claim.ts";
 import { resourceClaimTemplate } from "./resource/resource-claim-template.ts";
 import { resourceQuota } from "./core/resource-quota.ts";
@@ -129,6 +130,7 @@ export const allKinds: readonly AnyKind[] = [
   runtimeClass,
   endpointSlice,
   deviceClass(skipExpressionCheck),
+  deviceTaintRule,
   resourceClaim(skipExpressionCheck),
   resourceClaimTemplate(skipExpressionCheck),
   resourceSlice,

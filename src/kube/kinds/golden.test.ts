@@ -104,6 +104,6 @@ test("resources, verbs and subresources match the recorded discovery document", 
           );
         }
   // The recording is of 1.36.
-  const added = ["ClusterTrustBundle", "PodCertificateRequest"];
+  const added = ["ClusterTrustBundle", "DeviceTaintRule", "PodCertificateRequest"];
   assert.equal(allKinds.filter(({ kind }) => !added.includes(kind)).length, count);
 });

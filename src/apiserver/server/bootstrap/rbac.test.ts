@@ -7,7 +7,7 @@ import { jsonClient, testServer } from "../server.test-support.ts";
 import { rbacObjects } from "./rbac.ts";
 
 /** The recording is of 1.36, which has no rules for these resources, and none of these roles and bindings. */
-const addedResources = /^(clustertrustbundles|podcertificaterequests)\b/;
+const addedResources = /^(clustertrustbundles|devicetaintrules|podcertificaterequests)\b/;
 const addedRoles =
   /:(cluster-trust-bundle-discovery|kube-apiserver-serving-clustertrustbundle-publisher|podcertificaterequestcleaner)$/;
 

@@ -91,6 +91,8 @@ test("a pod that cannot be evicted from a tainted device does not protect the ot
   addClaim(world, ["p", "q"]);
   for (const name of ["p", "q"]) addPod(world, name);
   refuse(world, "delete", "Forbidden", "p");
-  assert.equal(world.runOnce(deviceTaintEvictionController(), "default/c").at(-1), "retry: refused");
+  const controller = deviceTaintEvictionController();
+  assert.equal(world.runOnce(controller, "default/p").at(-1), "retry: refused");
+  world.runOnce(controller, "default/q");
   assert.deepEqual(namesIn(world, pods), ["p"]);
 });

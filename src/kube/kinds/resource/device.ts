@@ -119,7 +119,7 @@ function attributeErrors(attribute: DeviceAttribute, path: string): FieldError[]
   return [...errors, invalid(path, printed, "exactly one value must be specified")];
 }
 
-function taintErrors({ key, value = "", effect }: DeviceTaint, path: string): FieldError[] {
+export function taintErrors({ key, value = "", effect }: DeviceTaint, path: string): FieldError[] {
   const errors = [
     ...labelKeyErrors(key, `${path}.key`),
     ...nameErrors(labelValueErrors, value, `${path}.value`),
