@@ -226,6 +226,10 @@ for (const isImmediate of [false, true])
         `the ConfigMap of ${phase}`,
       );
       await until(async () => {
+        const { items } = await get("/apis/certificates.k8s.io/v1/clustertrustbundles");
+        return items.length === 1 && items[0].spec.trustBundle === bundle;
+      }, `the ClusterTrustBundle of ${phase}`);
+      await until(async () => {
         const { data } = await get("/api/v1/namespaces/kube-public/configmaps/cluster-info");
         return data?.kubeconfig.includes(`certificate-authority-data: ${btoa(bundle)}\n`);
       }, `cluster-info of ${phase}`);

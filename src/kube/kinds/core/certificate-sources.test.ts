@@ -28,6 +28,11 @@ const errorsOf = async (...sources: object[]): Promise<string> =>
   );
 
 test("validates a clusterTrustBundle source", async () => {
+  const withoutPath = { clusterTrustBundle: { name: "a" } };
+  assert.match(
+    await errorsOf(withoutPath, withoutPath),
+    /V: Invalid value: "": conflicting duplicate paths$/,
+  );
   for (const [source, expected] of [
     [{ name: "X:y" }, /^201$/],
     [{ path: "" }, /^422 S: Required value: either name .*\nS.path: Required value$/],

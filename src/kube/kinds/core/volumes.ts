@@ -238,13 +238,14 @@ function configMapErrors(source: ConfigMapVolumeSource, path: string): FieldErro
 function projectedErrors(volume: ProjectedVolumeSource, path: string): FieldError[] {
   const errors = modeErrors(volume.defaultMode, `${path}.defaultMode`);
   const paths = new Set<string>();
-  // Only explicit item paths can be checked for conflicts. The keys of a whole ConfigMap or Secret are unknown here.
-  const checkConflict = (file: string | undefined, errorValue: unknown): FieldError[] => {
-    if (!file) return [];
+  const claim = (file: string, errorValue = file): FieldError[] => {
     if (paths.has(file)) return [invalid(path, errorValue, "conflicting duplicate paths")];
     paths.add(file);
     return [];
   };
+  // Only explicit item paths can be checked for conflicts. The keys of a whole ConfigMap or Secret are unknown here.
+  const checkConflict = (file: string | undefined, errorValue: string): FieldError[] =>
+    file ? claim(file, errorValue) : [];
   for (const [index, source] of (volume.sources ?? []).entries()) {
     const fieldPath = `${path}.sources[${index}]`;
     for (const field of ["secret", "configMap"] as const) {
@@ -264,7 +265,6 @@ function projectedErrors(volume: ProjectedVolumeSource, path: string): FieldErro
       );
     if (source.serviceAccountToken !== undefined)
       errors.push(...tokenErrors(source.serviceAccountToken, fieldPath, path));
-    const claim = (file: string): FieldError[] => checkConflict(file, file);
     if (source.clusterTrustBundle !== undefined)
       errors.push(
         ...trustBundleSourceErrors(source.clusterTrustBundle, `${fieldPath}.clusterTrustBundle`, claim),
