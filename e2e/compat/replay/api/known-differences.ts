@@ -23,7 +23,7 @@ export const knownDifferences: KnownDifferences = {
     `${csiNodeStatus.source}|^(as yaml|list as yaml|pretty): body$`,
   ),
   // 1.37 adds ClusterTrustBundles and PodCertificateRequests, and two rules for them around the last rule of nodes.
-  "api/discovery/legacy/certificates.k8s.io-v1.json": /^resources: body\.resources\.[3-5]$/,
+  "api/discovery/legacy/certificates.k8s.io-v1.json": /^(resources|with slash): body\.resources\.[3-5]$/,
   "api/auth/bootstrap/system-node.json": /^read: body\.rules\.2[4-6]\b/,
   // kube-apiserver stores a new version for a write that changes nothing.
   "api/apply/kinds/batch-Job.json": /: body\.metadata\.resourceVersion$/,
