@@ -21,6 +21,12 @@ const knownDifferences: Readonly<Record<string, string>> = {
     '.spec.template.spec.tolerations.0.key = "k"\n.spec.template.spec.tolerations.0.operator = "Exists"',
 };
 
+/** Kubernetes 1.37 estimates costs with a limit on the length of names. Maps the start of a case to its new output. */
+const nameCosts: Readonly<Record<string, string[]>> = {
+  "self.embedded.metadata.name.contains('a')": ["type bool", "estimate 106", "= true", "spent 5"],
+  'root: {$rule: "self.metadata.name.contains(self.metadata.name)", properties: {metadata:': ["CRD accepted"],
+};
+
 /**
  * Removes the differences between 1.34, which was recorded, and 1.36. When a rule fails, 1.36 quotes the value instead
  * of its type, and it has reworded one message.
@@ -50,9 +56,10 @@ for (const [name, judge] of Object.entries(evaluators))
     await judge(jsonClient(server), cases);
     for (const [index, { input: asked, output: said }] of recorded.entries()) {
       const override = Object.entries(knownDifferences).find(([part]) => asked.includes(part))?.[1];
+      const newer = Object.entries(nameCosts).find(([start]) => asked.startsWith(start))?.[1];
       const expected: Case = {
         input: asked,
-        output: override === undefined ? said : said.with(-1, override),
+        output: override === undefined ? (newer ?? said) : said.with(-1, override),
       };
       assert.deepEqual(
         normalizeVersion(name, upToFirstParserError(cases[index]!)),

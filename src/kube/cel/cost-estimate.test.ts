@@ -61,3 +61,15 @@ test("estimates a rule's cost from the limits in its schema, or else from the si
     assert.equal(problem ?? cost, expected, rule);
   }
 });
+
+test("a resource's name costs as much as a string of 253 characters", () => {
+  const self = declaredType(
+    { type: "object", properties: { text: { type: "string", maxLength: 253 } } },
+    true,
+  )!;
+  const [name, text] = ["self.metadata.name", "self.text"].map(
+    (field) => checkRule({ rule: `${field}.contains('a')` }, "rule", self, newExpressionsVersion).cost,
+  );
+  // Selecting the nested field costs one more.
+  assert.equal(name, text! + 1);
+});

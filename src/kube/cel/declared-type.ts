@@ -74,11 +74,16 @@ export function ruleVariables(
 }
 
 const text: Schema = { type: "string" };
-const resourceProperties: Readonly<Record<string, Schema>> = {
-  kind: text,
-  apiVersion: text,
-  metadata: { type: "object", properties: { name: text, generateName: text } },
-};
+
+/** The API server limits the length of a name, so cost estimates can rely on that limit. */
+function resourceProperties(metadata: Schema | undefined): Record<string, Schema> {
+  const bounded = (field: string, maxLength: number): Schema => ({
+    type: "string",
+    maxLength: Math.min(maxLength, Number(metadata?.properties?.[field]?.maxLength ?? Infinity)),
+  });
+  const properties = { name: bounded("name", 253), generateName: bounded("generateName", 252) };
+  return { kind: text, apiVersion: text, metadata: { type: "object", properties } };
+}
 
 /** Returns the properties that rules can read. A resource always has a kind, an API version and a name. */
 export function propertiesOf(
@@ -91,7 +96,7 @@ export function propertiesOf(
   const identity = [kind, apiVersion, metadata?.properties?.["name"], metadata?.properties?.["generateName"]];
   return identity.every((each) => each?.type === "string")
     ? properties
-    : { ...properties, ...resourceProperties };
+    : { ...properties, ...resourceProperties(metadata) };
 }
 
 function declaredObject(schema: Schema, isResourceRoot: boolean | undefined, name: string): DeclaredType {

@@ -33,6 +33,7 @@ test("each library is available from the version that introduced it, and to stor
       "[3, 1, 3].distinct().sort() == [1, 3] && ['bb', 'a'].sortBy(x, size(x)) == ['a', 'bb']",
       "lists.range(4).slice(1, 3).reverse() == [2, 1] && [[1], [2]].flatten() == [[[1, 2]]].flatten(2)",
     ],
+    37: ["[1, 2].includes(2) && ![1].includes(2) && 'a'.includes('a') && !'ab'.includes('a')"],
   };
   for (const [minorVersion, texts] of Object.entries(expressionsByVersion))
     for (const text of texts)

@@ -12,7 +12,7 @@ import { calendar } from "./library/calendar.ts";
 import { conversions } from "./library/conversions.ts";
 import { formatting } from "./library/formatting.ts";
 import { listExtensions } from "./library/list-extensions.ts";
-import { lists, sets } from "./library/lists.ts";
+import { listMembership, lists, sets } from "./library/lists.ts";
 import { macros } from "./library/macros.ts";
 import { messages } from "./library/messages.ts";
 import { namedFormats } from "./library/named-formats.ts";
@@ -40,6 +40,7 @@ const librariesByVersion: readonly [level: number, ...libraries: (() => Library)
   [32, twoVariables],
   [33, semver],
   [34, listExtensions],
+  [37, listMembership],
   [storedExpressionsVersion, storedOnly],
 ];
 

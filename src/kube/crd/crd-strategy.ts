@@ -9,7 +9,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { cloneJson } from "#lib/base/json.ts";
 import { cleanupFinalizer, hasInvalidCaBundle, isEstablished } from "./crd.ts";
 import type { CrdCondition, CustomResourceDefinition } from "./crd.ts";
-import { formatWarnings } from "./format-warnings.ts";
+import { schemaWarnings } from "./schema-warnings.ts";
 import { withCondition } from "./plan-status.ts";
 import { validateCrd, validateCrdUpdate, validateNames } from "./validate-crd.ts";
 
@@ -67,7 +67,7 @@ export function withCrdStrategy(base: AnyKind): AnyKind {
             : validateNames(status.acceptedNames, "status.acceptedNames"),
       },
     },
-    warnings: formatWarnings,
+    warnings: schemaWarnings,
     validate: (object: KubeObject) => validateCrd(object as CustomResourceDefinition),
     validateUpdate: (object: KubeObject, old: KubeObject) =>
       [validateCrdUpdate, caBundleErrors].flatMap((validate) =>

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Schema } from "#kube/kinds/schema.ts";
 import type { CustomResourceDefinition } from "./crd.ts";
-import { formatWarnings } from "./format-warnings.ts";
+import { schemaWarnings } from "./schema-warnings.ts";
 import { validateValue } from "./validate-value.ts";
 
 function messages(value: unknown, schema: Schema, old?: unknown): string[] {
@@ -35,7 +35,7 @@ test("validates the k8s-long-name and k8s-short-name formats", () => {
   ]);
 });
 
-test("warns about a newly added format that is not defined for its type", () => {
+test("warns about a newly added format that is not defined for its type, and about a set of objects", () => {
   const createCrd = (properties: Record<string, Schema>) =>
     ({ spec: { versions: [{ schema: { openAPIV3Schema: { properties } } }] } }) as CustomResourceDefinition;
   const old = {
@@ -43,8 +43,14 @@ test("warns about a newly added format that is not defined for its type", () => 
     b: { type: "string", format: "date-time" },
   } as const;
   const updated = { ...old, c: { type: "array", items: { type: "string", format: "int32" } } } as const;
-  assert.deepEqual(formatWarnings(createCrd(old)), ['unrecognized format "uint8"']);
-  assert.deepEqual(formatWarnings(createCrd(updated), createCrd(old)), ['unrecognized format "int32"']);
+  assert.deepEqual(schemaWarnings(createCrd(old)), ['unrecognized format "uint8"']);
+  assert.deepEqual(schemaWarnings(createCrd(updated), createCrd(old)), ['unrecognized format "int32"']);
+
+  const set = { type: "array", "x-kubernetes-list-type": "set", items: { type: "object" } } as const;
+  const withSets = createCrd({ ...old, d: set, e: set, f: { ...set, items: { type: "string" } } });
+  assert.deepEqual(schemaWarnings(withSets, createCrd(old)), [
+    'x-kubernetes-list-type: set for items of type "object" is not supported by server-side apply or CEL validation rules',
+  ]);
 });
 
 test("a list of type map that is only reordered counts as unchanged", () => {

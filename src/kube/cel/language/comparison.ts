@@ -71,7 +71,10 @@ function equalLists(left: List, right: List): boolean {
   const { identity } = left;
   if (identity === undefined) return left.every((each, index) => equalOrBothAbsent(each, right[index]));
   const leftByIdentity = new Map(left.map((each) => [identity(each), each]));
-  return right.every((each) => equalOrBothAbsent(leftByIdentity.get(identity(each)), each));
+  return (
+    new Set(right.map((each) => identity(each))).size === leftByIdentity.size &&
+    right.every((each) => equalOrBothAbsent(leftByIdentity.get(identity(each)), each))
+  );
 }
 
 function equalMaps(left: Mapping, right: Mapping): boolean {

@@ -57,6 +57,12 @@ export function lists(): Library {
   };
 }
 
+/** `includes` treats a value that is not a list as a list of one element. */
+export function listMembership(): Library {
+  const has = (receiver: Value, value: Value) => includes(isList(receiver) ? receiver : [receiver], value);
+  return { overloads: [overload(".includes", "dyn, dyn -> bool", has, scanCost)] };
+}
+
 export function sets(): Library {
   const relation = (name: string, passes: number, predicate: (left: List, right: List) => boolean) =>
     overload(
