@@ -34,6 +34,7 @@ export interface ApiCore {
   /** Records request metrics. */
   readonly meter: RequestMeter;
   readonly checkEviction?: ApiServerOptions["checkEviction"];
+  readonly kmsProblems?: ApiServerOptions["kmsProblems"];
 }
 
 /** The state of a request before it is authorized. */

@@ -85,6 +85,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     balancer,
     meter: new RequestMeter(),
     checkEviction: options.checkEviction,
+    kmsProblems: options.kmsProblems,
   };
   const authenticator = createAuthenticator(core, tokens, options.configuredAuth, options.verifyNode);
   const flowControl = new FlowControlFilter(core, {

@@ -24,6 +24,7 @@ export const statusReasons = {
   ServiceUnavailable: 503,
   Timeout: 504,
   ServerTimeout: 500,
+  StorageReadError: 500,
   "": 500,
 } as const;
 

@@ -3,6 +3,7 @@
  * WatchHub feeds it in revision order, and reads are synchronous. It does not depend on HTTP.
  */
 import type { KeyValue, WatchEvent } from "#lib/backend/backend.ts";
+import type { GroupResource } from "#lib/base/status.ts";
 import { Entry } from "./entry.ts";
 import type { ObjectCodec } from "./entry.ts";
 import { OrderedEntries } from "./ordered-entries.ts";
@@ -72,8 +73,9 @@ export class ResourceCache {
   }
 
   /** Throws if an object in the namespace ("" for all) cannot be decrypted. `name` limits the check to that name. */
-  checkReadable(namespace: string, name?: string): void {
-    this.unreadable.checkPrefix(namespace === "" ? this.keyPrefix : `${this.keyPrefix}${namespace}/`, name);
+  checkReadable(resource: GroupResource, namespace: string, name?: string): void {
+    const prefix = namespace === "" ? this.keyPrefix : `${this.keyPrefix}${namespace}/`;
+    this.unreadable.checkPrefix(resource, prefix, name);
   }
 
   /**

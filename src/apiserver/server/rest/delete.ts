@@ -27,7 +27,7 @@ import { readPage } from "./read.ts";
 import { storageLocation } from "#apiserver/registry/stored.ts";
 import { admissionContext, normalForm } from "./write.ts";
 import { liveObject } from "#apiserver/registry/versions.ts";
-import { readDeleteOptions } from "./write-options.ts";
+import { checkCollectionOptions, readDeleteOptions } from "./write-options.ts";
 import type { DeleteOptions } from "./write-options.ts";
 
 /** Returns true if DELETE responds with the deleted object, and false if it responds with a Status. */
@@ -57,6 +57,8 @@ const returnsObject: ReadonlySet<string> = new Set([
 
 export async function deleteObject(core: ApiCore, request: ResourceRequest): Promise<HandlerResult> {
   const options = readDeleteOptions(request.http, request.query, readBody(request));
+  if (options.ignoresReadError)
+    return (await import("./delete-unreadable.ts")).deleteUnreadable(core, request, options);
   warnAboutOrphans(request, options);
   const { resource, info } = request;
   const rejection = resource.kind.deletion?.forbiddenReason?.(info.name);
@@ -80,6 +82,7 @@ export async function deleteCollection(core: ApiCore, request: ResourceRequest):
   const query = new URLSearchParams(request.query);
   query.delete("resourceVersion");
   const options = readDeleteOptions(request.http, query, readBody(request));
+  checkCollectionOptions(options);
   warnAboutOrphans(request, options);
   const page = await readPage(core, request, listOptions);
   // Copy the entries: an unfiltered page is the cache's own array, which shrinks with each deletion.

@@ -1,4 +1,5 @@
 /** Checks the UID and resourceVersion preconditions of writes and deletions. */
+import type { StatusError } from "#lib/base/errors.ts";
 import { conflictError } from "#lib/base/status.ts";
 import type { GroupResource } from "#lib/base/status.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -14,16 +15,25 @@ interface Preconditions {
 
 /** Checks the preconditions of an update or a binding. An empty string means no precondition. */
 export function checkUpdatePreconditions(
-  { stored, groupResource, namespace, name }: ObjectLocation,
+  location: ObjectLocation,
   { uid, resourceVersion }: Preconditions,
   live: KubeObject | undefined,
   dryRun: boolean,
 ): void {
   const failure = failureOf({ uid: uid || undefined, resourceVersion: resourceVersion || undefined }, live);
   if (failure === undefined) return;
+  throw invalidObjectError(location, failure, dryRun);
+}
+
+/** The conflict that upstream's storage layer reports if the stored object does not allow the write. */
+export function invalidObjectError(
+  { stored, groupResource, namespace, name }: ObjectLocation,
+  failure: string,
+  dryRun: boolean,
+): StatusError {
   // In a dry run, upstream does not reach the storage layer that adds the /registry prefix.
   const key = objectKey(stored, namespace, name).replace(dryRun ? /^\/registry/ : "", "");
-  throw conflictError(
+  return conflictError(
     groupResource,
     name,
     `StorageError: invalid object, Code: 4, Key: ${key}, ResourceVersion: 0, AdditionalErrorMsg: ${failure}`,
@@ -41,8 +51,9 @@ export function checkDeletePreconditions(
   if (isCrd(resource) || isNamespace(resource)) {
     // Upstream has separate delete code for CRDs and namespaces, with a different message.
     const failure = failureOf(preconditions, current.object);
-    if (failure !== undefined) throw conflictError(resource.groupResource, metadata.name ?? "", failure);
-    return;
+    if (failure === undefined) return;
+    const detail = isCrd(resource) ? failure.replace("P", "p") : failure;
+    throw conflictError(resource.groupResource, metadata.name ?? "", detail);
   }
   const subject: GroupResource = {
     group: resource.kind.internalGroup ?? resource.kind.group,

@@ -75,7 +75,7 @@ function cachedEntries(
     const entry = stored.cache.getServed(key);
     return entry === undefined ? [] : [entry];
   }
-  stored.cache.checkReadable(request.namespace);
+  stored.cache.checkReadable(request.resource.groupResource, request.namespace);
   return stored.cache.list(request.namespace);
 }
 

@@ -108,7 +108,7 @@ class WatchSession {
     const sendsInitialEvents = options.sendInitialEvents ?? startRevision === 0;
     if (options.resourceVersion === "") await hub.waitForNewest();
     else if (sendsInitialEvents && startRevision > 0) await hub.waitFor(startRevision);
-    cache.checkReadable(this.#request.namespace, selectedName(options));
+    cache.checkReadable(this.#request.resource.groupResource, this.#request.namespace, selectedName(options));
     this.#startTimers();
     this.#cleanups.push(
       cache.watch({ onEvent: (event) => this.#onLiveEvent(event), onBroken: () => this.#end() }),

@@ -106,8 +106,19 @@ export interface DeleteOptions {
   preconditions: { uid?: string; resourceVersion?: string } | undefined;
   orphanDependents: boolean | undefined;
   propagationPolicy: "Orphan" | "Background" | "Foreground" | undefined;
+  /** Requests the deletion of an object that cannot be read. */
+  ignoresReadError?: boolean;
   dryRun: boolean;
   fenceTerm: number | undefined;
+}
+
+const deleteOptionsKind = { group: "meta.k8s.io", kind: "DeleteOptions", name: "" };
+const ignoreReadErrorOption = "ignoreStoreReadErrorWithClusterBreakingPotential";
+
+/** Throws Invalid for an option that applies only to a single object. */
+export function checkCollectionOptions({ ignoresReadError }: DeleteOptions): void {
+  const rule = "is not allowed with DELETECOLLECTION, try again after removing the option";
+  if (ignoresReadError) throw invalidError(deleteOptionsKind, [invalid(ignoreReadErrorOption, true, rule)]);
 }
 
 /** Reads the options from the decoded `body` or, without a body, from the query. */
@@ -133,14 +144,17 @@ export function readDeleteOptions(
   }
   const dryRun = (raw["dryRun"] as string[] | undefined) ?? [];
   errors.push(...checkDryRun(dryRun));
-  if (errors.length > 0) {
-    throw invalidError({ group: "meta.k8s.io", kind: "DeleteOptions", name: "" }, errors);
-  }
+  const ignoresReadError = raw[ignoreReadErrorOption] === true;
+  for (const other of ["propagationPolicy", "orphanDependents", "gracePeriodSeconds", "preconditions"])
+    if (ignoresReadError && raw[other] !== undefined)
+      errors.push(invalid(ignoreReadErrorOption, true, `cannot be set together with .${other}`));
+  if (errors.length > 0) throw invalidError(deleteOptionsKind, errors);
   return {
     gracePeriodSeconds: raw["gracePeriodSeconds"] as Int64 | undefined,
     preconditions: raw["preconditions"] as DeleteOptions["preconditions"],
     orphanDependents: raw["orphanDependents"] as boolean | undefined,
     propagationPolicy: policy as DeleteOptions["propagationPolicy"],
+    ignoresReadError,
     dryRun: dryRun.length > 0,
     fenceTerm: readFenceTerm(http),
   };
@@ -160,6 +174,7 @@ function optionsFromQuery(query: URLSearchParams): Record<string, unknown> {
     ...(policy === null ? {} : { propagationPolicy: policy }),
     ...(orphan === null ? {} : { orphanDependents: isTrue(orphan) }),
     ...(dryRun.length === 0 ? {} : { dryRun }),
+    [ignoreReadErrorOption]: isTrue(query.get(ignoreReadErrorOption) ?? "false"),
   };
 }
 
