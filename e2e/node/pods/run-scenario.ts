@@ -111,6 +111,9 @@ function outcomeOf(
     if (key === "restartCount" && loops && value !== 0) return "some";
     if (typeof value === "string") return normalize(value);
     if (typeof value !== "object" || value === null || Array.isArray(value)) return value;
+    // Only Kubernetes 1.37 and later give this condition a reason and a message.
+    if ("reason" in value && value.reason === "PodSandboxNotReady")
+      return { ...value, reason: undefined, message: undefined };
     // Unlike later versions, the recorded kubelet loses the previous termination whenever its garbage collection runs.
     const settled = (value as ContainerStatus).state?.terminated ? { ...value, lastState: {} } : value;
     return Object.fromEntries(Object.entries(settled).sort(([a], [b]) => (a < b ? -1 : 1)));

@@ -22,6 +22,11 @@ const rows = [
     { spec: pods({ dnsConfig: { nameservers: ["010.0.0.1"] } }) },
   ],
   [
+    "daemonsets",
+    { spec: pods({ volumes: [{ name: "v", image: {} }] }) },
+    { spec: pods({ volumes: [{ name: "v", image: { pullPolicy: "x" } }] }) },
+  ],
+  [
     "statefulsets",
     { spec: { ...pods({ containers: [{ name: "c" }] }), serviceName: "a.b", volumeClaimTemplates: [{}] } },
     { spec: { replicas: -1 } },

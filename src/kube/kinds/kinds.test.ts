@@ -5,7 +5,7 @@ import { allKinds, findKind, findKindByName } from "./all.ts";
 import { parseCron, cronErrors, matchesCron } from "./batch/cron.ts";
 import { parseCidr, cidrContains, formatIp, parseIp } from "./ip.ts";
 import { generateName } from "./names.ts";
-import { formatQuantities, podRequests, qosClassOf } from "./core/pod-requests.ts";
+import { formatQuantities, podRequests, newQosClass } from "./core/pod-requests.ts";
 import { findSchema } from "./schemas.ts";
 import { formatDuration } from "./time.ts";
 
@@ -34,13 +34,13 @@ test("a pod requests the larger of its containers' sum and any init container pl
     overhead: { cpu: "10m" },
   };
   assert.deepEqual(formatQuantities(podRequests(spec)), { cpu: "1110m" });
-  assert.equal(qosClassOf(spec), "Burstable");
+  assert.equal(newQosClass(spec), "Burstable");
   const both = { cpu: "1", memory: "1Gi" };
   assert.equal(
-    qosClassOf({ containers: [{ name: "c", resources: { limits: both, requests: both } }] }),
+    newQosClass({ containers: [{ name: "c", resources: { limits: both, requests: both } }] }),
     "Guaranteed",
   );
-  assert.equal(qosClassOf({ containers: [{ name: "c" }] }), "BestEffort");
+  assert.equal(newQosClass({ containers: [{ name: "c" }] }), "BestEffort");
 });
 
 test("a generated name has a five-character suffix and at most 63 characters", () => {

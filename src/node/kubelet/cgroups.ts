@@ -52,7 +52,7 @@ export class Cgroups {
 
   /** Returns the pod's cgroup path in the form that the runtime expects. */
   podPath(pod: Pod): string {
-    const qos = qosClassOf(pod.spec);
+    const qos = qosClassOf(pod);
     const qosDirectory = qos === "Guaranteed" ? "" : `/${qos.toLowerCase()}`;
     return `${this.parent}${qosDirectory}/pod${pod.metadata.uid}`;
   }

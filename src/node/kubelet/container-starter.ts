@@ -198,7 +198,7 @@ async function buildConfig(
     maxCpuQuotaUs,
     cpuPeriodUs,
     singleProcessOOMKill,
-    oomScoreAdj: oomScoreAdjustment(pod.spec, step, context.memoryCapacityBytes),
+    oomScoreAdj: oomScoreAdjustment(pod, step, context.memoryCapacityBytes),
     swapLimitBytes: await context.swapLimitBytes(pod, container),
     hugepageLimits: await hugePagesFor(context, pod, container),
     cgroupVersion: context.cgroups.version,

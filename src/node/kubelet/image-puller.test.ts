@@ -68,6 +68,31 @@ describe("ImagePuller", () => {
   const reason = (expected: string) => (error: unknown) =>
     error instanceof ImageError && error.reason === expected;
 
+  test("a missing pull secret is reported only after a failed pull", async () => {
+    const pod = podOf({ imagePullSecrets: [{ name: "gone" }] });
+    const event = (_type: string, why: string) => void events.push(why);
+    const request = {
+      pod,
+      sandbox: undefined,
+      secret: () => undefined,
+      event,
+      signal: new AbortController().signal,
+    };
+    const pull = (image: string) => puller.ensure({ ...request, container: container("main", { image }) });
+    images.registry.add("site.test/a:1");
+    await pull("site.test/a:1");
+    await assert.rejects(pull("site.test/b:1"), reason("ErrImagePull"));
+    await assert.rejects(pull("site.test/b:1"), reason("ImagePullBackOff"));
+    assert.deepEqual(events, [
+      "Pulling",
+      "Pulled",
+      "Pulling",
+      "Failed",
+      "FailedToRetrieveImagePullSecret",
+      "BackOff",
+    ]);
+  });
+
   test("an image that the runtime cannot inspect is the container's waiting reason", async () => {
     images.imageStatus = () => Promise.reject(new GrpcError("Unknown", "damaged record"));
     await assert.rejects(ensure("site.test/a:1"), reason("ImageInspectError"));

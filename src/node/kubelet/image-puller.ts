@@ -224,7 +224,6 @@ export class ImagePuller {
       const message = `Back-off pulling image ${JSON.stringify(image)}: ErrImagePull: ${failure.message}`;
       throw new ImageError("ImagePullBackOff", message, remainingMs);
     }
-    warnOfMissingSecrets(request);
     event("Normal", "Pulling", `Pulling image ${JSON.stringify(image)}`);
     const startedMs = this.#clock.monotonicMs();
     let tookMs: number;
@@ -244,6 +243,7 @@ export class ImagePuller {
       const nowMs = this.#clock.nowMs();
       this.#failures.set(key, { ...nextBackoff(failure, nowMs), failedAtMs: nowMs, message: text });
       event("Warning", "Failed", `Failed to pull image ${JSON.stringify(image)}: ${text}`);
+      warnOfMissingSecrets(request);
       throw new ImageError("ErrImagePull", text, 0);
     }
     this.#failures.delete(key);

@@ -34,7 +34,7 @@ export function containerRequestsOf(
   { spec, status }: PodObject,
   { policies, resources }: Inventory,
 ): ContainerRequest[] {
-  const isPinned = qosClassOf(spec) === "Guaranteed" && !hasPodLevelResources(spec);
+  const isPinned = qosClassOf({ spec, status }) === "Guaranteed" && !hasPodLevelResources(spec);
   const claimBacked = (status?.extendedResourceClaimStatus?.requestMappings ?? []).map(
     (each) => each.resourceName,
   );

@@ -3,6 +3,7 @@
  * mirror pods that reference no other objects.
  */
 import { isMirrorPod, podSpecOf, firstReferencedResource } from "#kube/kinds/core/pod-references.ts";
+import { isExplicitlyEmpty } from "#kube/kinds/decode.ts";
 import { deepEqual } from "#kube/kinds/equality.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { AdmissionRequest } from "../admission.ts";
@@ -38,8 +39,10 @@ export function checkPodWrite(request: AdmissionRequest, caller: Caller): DenyRe
 function checkStatusUpdate({ object, old }: AdmissionRequest, node: string): DenyReason {
   if (changedLabels(object, old).length > 0) return `node "${node}" cannot update labels through pod status`;
   const [after, before] = [object, old].map((pod) => pod?.["status"] as Record<string, unknown> | undefined);
+  // The update keeps the stored value of a field that it omits.
+  const isSubmitted = (field: string) => after?.[field] !== undefined || isExplicitlyEmpty(after, field);
   const changed = Object.entries(claimStatuses).find(
-    ([field]) => !deepEqual(after?.[field], before?.[field]),
+    ([field]) => isSubmitted(field) && !deepEqual(after?.[field], before?.[field]),
   );
   return changed !== undefined && `node "${node}" cannot update ${changed[1]}`;
 }

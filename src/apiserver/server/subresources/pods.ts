@@ -3,8 +3,10 @@
  * PodDisruptionBudget allows it.
  */
 import { StatusError } from "#lib/base/errors.ts";
-import { describeErrors, notSupported, required } from "#kube/kinds/field-error.ts";
+import { describeErrors, invalid, notSupported, required } from "#kube/kinds/field-error.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
+import { validateAnnotations, validateLabels } from "#kube/kinds/metadata.ts";
+import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { findSchema } from "#kube/kinds/schemas.ts";
 import type { LabelSelector } from "#kube/kinds/types/meta-v1.d.ts";
@@ -87,9 +89,14 @@ export const bindingHandlers: VerbHandlers = {
 /** Returns the target node's name. Upstream sets no status reason on these errors, so they are returned as 500. */
 function targetOf(binding: KubeObject): string {
   const { kind = "", name = "" } = (binding["target"] ?? {}) as { kind?: string; name?: string };
-  const errors =
-    kind === "" || kind === "Node" ? [] : [notSupported("target.kind", kind, ["Node", "<empty>"])];
+  const isNode = kind === "" || kind === "Node";
+  const errors = isNode ? [] : [notSupported("target.kind", kind, ["Node", "<empty>"])];
   if (name === "") errors.push(required("target.name"));
+  else if (isNode) errors.push(...dnsSubdomainErrors(name).map((each) => invalid("target.name", name, each)));
+  errors.push(
+    ...validateAnnotations(binding.metadata.annotations, "metadata.annotations"),
+    ...validateLabels(binding.metadata.labels, "metadata.labels"),
+  );
   if (errors.length > 0) throw unclassifiedError(describeErrors(errors));
   return name;
 }
@@ -273,13 +280,23 @@ function checkBudget(budget: BudgetObject): void {
     throw tooManyDisruptions(`The disruption budget ${name} is still being processed by the server.`, 10);
   }
   if (status === undefined) return;
-  const denial = (detail: string) =>
-    forbiddenError({ group: "policy", resource: "poddisruptionbudget" }, name, detail);
-  if (status.disruptionsAllowed < 0) throw denial("pdb disruptions allowed is negative");
+  if (status.disruptionsAllowed < 0) throw brokenBudget(name, "pdb disruptions allowed is negative");
   if (Object.keys(status.disruptedPods ?? {}).length > maxDisruptedPods)
-    throw denial("DisruptedPods map too big - too many evictions not confirmed by PDB controller");
+    throw brokenBudget(
+      name,
+      "DisruptedPods map too big - too many evictions not confirmed by PDB controller",
+      "too many pending evictions not confirmed by PDB controller",
+    );
   if (status.disruptionsAllowed === 0)
     throw tooManyDisruptions(`The disruption budget ${name} ${exhaustionReason(status)}`, undefined);
+}
+
+function brokenBudget(name: string, detail: string, cause = detail): StatusError {
+  const error = forbiddenError({ group: "policy", resource: "poddisruptionbudget" }, name, detail);
+  const message = `The disruption budget ${name} does not allow evicting pods currently: ${cause}`;
+  return new StatusError(error.reason, error.message, {
+    details: { ...error.details, causes: [{ reason: "DisruptionBudget", message }] },
+  });
 }
 
 function exhaustionReason({

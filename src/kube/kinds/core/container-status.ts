@@ -7,6 +7,7 @@ import type {
   ResourceStatus,
 } from "#kube/kinds/types/core-v1.d.ts";
 import { type FieldError, duplicate, forbidden, invalid, notSupported } from "../field-error.ts";
+import { quantityValue } from "../quantity.ts";
 import { idErrors } from "./security-context.ts";
 
 export function reportedResourceErrors(status: PodStatus, spec: PodSpec): FieldError[] {
@@ -14,13 +15,16 @@ export function reportedResourceErrors(status: PodStatus, spec: PodSpec): FieldE
   const errors: FieldError[] = [];
   for (const [index, each] of containerStatuses.entries()) {
     const fieldPath = `status.containerStatuses[${index}]`;
-    errors.push(...userErrors(each, fieldPath, spec), ...allocationErrors(each, fieldPath, spec.containers));
+    errors.push(
+      ...userErrors(each, fieldPath, spec),
+      ...allocationErrors(each, fieldPath, status, spec.containers),
+    );
   }
   for (const [index, each] of initContainerStatuses.entries()) {
     const fieldPath = `status.initContainerStatuses[${index}]`;
     errors.push(
       ...userErrors(each, fieldPath, spec),
-      ...allocationErrors(each, fieldPath, spec.initContainers),
+      ...allocationErrors(each, fieldPath, status, spec.initContainers),
     );
   }
   for (const [index, each] of ephemeralContainerStatuses.entries()) {
@@ -34,13 +38,19 @@ export function reportedResourceErrors(status: PodStatus, spec: PodSpec): FieldE
   return errors;
 }
 
+/** An image can name any user of the kernel, although a security context cannot. */
+const maxUid = 2 ** 32 - 1;
+
 function userErrors({ user }: ContainerStatus, path: string, { os }: PodSpec): FieldError[] {
   const linux = user?.linux;
   if (linux === undefined) return [];
   const fieldPath = `${path}.linux`;
   if (os?.name === "windows") return [forbidden(fieldPath, "cannot be set for a windows pod")];
+  const { uid = 0 } = linux;
   return [
-    ...idErrors(linux.uid ?? 0, `${fieldPath}.uid`),
+    ...(uid < 0 || uid > maxUid
+      ? [invalid(`${fieldPath}.uid`, uid, `must be between 0 and ${maxUid}, inclusive`)]
+      : []),
     ...idErrors(linux.gid ?? 0, `${fieldPath}.gid`),
     ...(linux.supplementalGroups ?? []).flatMap((group, index) =>
       idErrors(group, `${fieldPath}.supplementalGroups[${index}]`),
@@ -53,12 +63,14 @@ const healthStates = ["Healthy", "Unhealthy", "Unknown"];
 function allocationErrors(
   { name, allocatedResourcesStatus: allocated = [] }: ContainerStatus,
   path: string,
+  status: PodStatus,
   containers: readonly Container[] = [],
 ): FieldError[] {
   const container = containers.find((each) => each.name === name);
   return allocated.flatMap((resource, index) => {
     const fieldPath = `${path}.allocatedResourcesStatus[${index}]`;
-    const isKnown = container === undefined || resourceNamesOf(container).includes(resource.name ?? "");
+    const isKnown =
+      container === undefined || resourceNamesOf(container, status).includes(resource.name ?? "");
     return [
       ...(isKnown ? [] : [unknownResource(`${fieldPath}.name`, resource.name ?? "")]),
       ...deviceErrors(resource.resources ?? [], `${fieldPath}.resources`),
@@ -66,8 +78,15 @@ function allocationErrors(
   });
 }
 
-function resourceNamesOf({ resources }: Container): string[] {
+function resourceNamesOf({ name: containerName, resources }: Container, status: PodStatus): string[] {
+  const extended = status.extendedResourceClaimStatus;
+  const mappings = (extended?.requestMappings ?? []).filter(
+    (each) =>
+      each.containerName === containerName &&
+      quantityValue(resources?.requests?.[each.resourceName] ?? 0) !== 0,
+  );
   return [
+    ...mappings.map(({ requestName }) => `claim:${extended?.resourceClaimName}/${requestName}`),
     ...Object.keys(resources?.requests ?? {}),
     ...(resources?.claims ?? []).map(({ name, request }) => `claim:${name}${request ? `/${request}` : ""}`),
   ];
@@ -75,7 +94,7 @@ function resourceNamesOf({ resources }: Container): string[] {
 
 function unknownResource(path: string, name: string): FieldError {
   const rule = name.startsWith("claim:")
-    ? "must match one of the container's resource claims in a format 'claim:<claimName>/<request>' or 'claim:<claimName>' if request is empty"
+    ? "must match one of the container's resource claims as 'claim:<claimName>/<requestName>' when container.resources.claims[*].request is set or 'claim:<claimName>' when it is empty"
     : "must match one of the container's resource requests";
   return invalid(path, name, rule);
 }

@@ -6,6 +6,7 @@ import {
   isResizing,
   podLimits,
   podRequests,
+  newQosClass,
   qosClassOf,
   withOccupiedResources,
 } from "./pod-requests.ts";
@@ -52,9 +53,19 @@ test("the QoS class depends on the positive CPU and memory amounts", () => {
     [{ containers: [container({ ...both, cpu: "500m" }, both)] }, "Burstable"],
     [{ containers: [container({})], resources: { requests: both, limits: both } }, "Guaranteed"],
     [{ containers: [fixed], resources: { requests: both } }, "Burstable"],
-    [{ containers: [fixed], resources: {} }, "BestEffort"],
+    [{ containers: [fixed], resources: {} }, "Guaranteed"],
   ];
-  for (const [spec, expected] of cases) assert.equal(qosClassOf(spec), expected, JSON.stringify(spec));
+  for (const [spec, expected] of cases) assert.equal(newQosClass(spec), expected, JSON.stringify(spec));
+});
+
+test("a stored class matters only for empty pod-level resources, which once meant BestEffort", () => {
+  const containers = [container({ cpu: "1" })];
+  const classOf = (qosClass: string, fields = {}) =>
+    qosClassOf({ spec: { containers, ...fields }, status: { qosClass } });
+  assert.equal(classOf("BestEffort", { resources: {} }), "BestEffort");
+  assert.equal(classOf("Burstable", { resources: {} }), "Burstable");
+  // A client could once submit any class, which did not affect the cgroup.
+  assert.equal(classOf("BestEffort"), "Burstable");
 });
 
 test("a pod whose pod-level requests were lowered occupies the old amount until the kubelet reports the new one", () => {

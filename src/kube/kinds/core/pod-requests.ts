@@ -55,9 +55,19 @@ export function hasPodLevelResources({ resources }: WithResources): boolean {
   return Object.keys({ ...resources?.requests, ...resources?.limits }).some(isPodLevelResource);
 }
 
-/** The class selects a running pod's cgroup, so the result for a given spec must never change. */
-export function qosClassOf(spec: PodSpec): QosClass {
-  const owners: WithResources[] = spec.resources ? [spec] : allContainers(spec);
+/**
+ * Returns the class that a pod runs in. It selects the cgroup, so the result for a given pod must never change. Before
+ * Kubernetes 1.37, an empty `spec.resources` meant BestEffort. That still holds for a pod that was stored with this
+ * class, and for a static pod, which has no stored class.
+ */
+export function qosClassOf({ spec, status }: { spec: PodSpec; status?: PodStatus | undefined }): QosClass {
+  const isEmpty = spec.resources !== undefined && !hasPodLevelResources(spec);
+  return isEmpty && (status?.qosClass ?? "BestEffort") === "BestEffort" ? "BestEffort" : newQosClass(spec);
+}
+
+/** Returns the class that a new pod gets. */
+export function newQosClass(spec: PodSpec): QosClass {
+  const owners: WithResources[] = hasPodLevelResources(spec) ? [spec] : allContainers(spec);
   const amounts = (field: Field, name: string): bigint[] =>
     owners.map(({ resources }) => parseQuantity(resources?.[field]?.[name] ?? 0).nano).filter((n) => n > 0n);
   const total = (all: bigint[]): bigint => all.reduce((sum, each) => sum + each, 0n);
@@ -140,7 +150,7 @@ function largest(...lists: (ResourceList | undefined)[]): ResourceList {
 }
 
 /** A new pod is defaulted and admitted before it is validated, so `containers` may be null. */
-function allContainers({ containers, initContainers }: Partial<PodSpec>): Container[] {
+export function allContainers({ containers, initContainers }: Partial<PodSpec>): Container[] {
   return [...(containers ?? []), ...(initContainers ?? [])];
 }
 

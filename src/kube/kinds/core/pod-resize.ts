@@ -1,12 +1,13 @@
 /** Implements the `pods/resize` subresource (KEP-1287), which changes CPU and memory without changing the QoS class. */
 import type { Container, PodSpec, ResourceRequirements } from "#kube/kinds/types/core-v1.d.ts";
-import { deepEqual } from "../equality.ts";
+import { copyOf, deepEqual } from "../equality.ts";
 import { type FieldError, forbidden, invalid } from "../field-error.ts";
 import type { Subresource } from "../kind.ts";
 import { objectVerbs } from "../strategy.ts";
 import { mirrorKey } from "./pod-annotation-keys.ts";
 import type { PodObject } from "./pod-columns.ts";
-import { qosClassOf } from "./pod-requests.ts";
+import { newQosClass, qosClassOf } from "./pod-requests.ts";
+import { defaultLimitedPodResources, defaultPodResources, keepOmittedResources } from "./pod-resources.ts";
 import { changeSpecOnly } from "./pod-update.ts";
 import { validatePod } from "./pod-validation.ts";
 
@@ -19,6 +20,7 @@ export const resizeSubresource: Subresource<PodObject> = {
   hasTable: false,
   prepareUpdate(object, old) {
     const submitted = object.spec;
+    keepOmittedResources(submitted, old.spec);
     // Validation rejects a change in the number of containers.
     if (lists.some((list) => submitted[list]?.length !== old.spec[list]?.length)) return;
     changeSpecOnly(object, old, (spec) => {
@@ -27,10 +29,19 @@ export const resizeSubresource: Subresource<PodObject> = {
         for (const [index, container] of (spec[list] ?? []).entries())
           for (const field of ["name", "resources", "resizePolicy"] as const)
             copyField(container, submitted[list]![index]!, field);
+      defaultResizedResources(spec, old.spec);
     });
   },
   validateUpdate: validateResize,
 };
+
+/** A pod from before Kubernetes 1.37 lacks the newer defaults. It does not get them if they would change its class. */
+function defaultResizedResources(spec: PodSpec, old: PodSpec): void {
+  const defaulted = copyOf(spec);
+  defaultPodResources(defaulted);
+  if (newQosClass(defaulted) === newQosClass(old)) copyField(spec, defaulted, "resources");
+  else defaultLimitedPodResources(spec);
+}
 
 function copyField<T>(target: T, source: T, field: keyof T): void {
   if (source[field] === undefined) delete target[field];
@@ -42,7 +53,7 @@ function validateResize(object: PodObject, old: PodObject): FieldError[] {
     return [forbidden("[]", "static pods cannot be resized")];
   if (old.spec.os?.name === "windows") return [forbidden("[]", "windows pods cannot be resized")];
   const errors = validatePod(object);
-  if ((old.status?.qosClass || qosClassOf(old.spec)) !== qosClassOf(object.spec))
+  if (qosClassOf(old) !== qosClassOf(object) || newQosClass(old.spec) !== newQosClass(object.spec))
     errors.push(
       invalid("spec", object.status?.qosClass ?? "", "Pod QOS Class may not change as a result of resizing"),
     );
@@ -56,10 +67,6 @@ function validateResize(object: PodObject, old: PodObject): FieldError[] {
 }
 
 function podLevelErrors(resources: Resources, old: Resources): FieldError[] {
-  if (resources === undefined)
-    return old?.requests || old?.limits
-      ? [forbidden("spec.resources", "pod-level resources cannot be removed")]
-      : [];
   const errors = removalErrors(resources, old, "spec.resources", "pod-level resource");
   if (!deepEqual(immutableResources(resources), immutableResources(old)))
     errors.push(forbidden("spec", "only cpu and memory resources are mutable at pod-level"));

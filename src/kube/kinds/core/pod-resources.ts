@@ -1,31 +1,56 @@
 /** Defaults pod-level requests and limits (`spec.resources`, KEP-2837), and validates them against the containers. */
-import type { PodSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { PodSpec, ResourceRequirements } from "#kube/kinds/types/core-v1.d.ts";
 import { isExplicitlyEmpty } from "../decode.ts";
+import { copyOf } from "../equality.ts";
 import { type FieldError, forbidden, invalid, notSupported } from "../field-error.ts";
 import { sortedEntries } from "../metadata.ts";
 import { compareQuantities, formatQuantity } from "../quantity.ts";
 import { claimNamesOf } from "./pod-claims.ts";
-import { containerTotals, formatQuantities, isPodLevelResource } from "./pod-requests.ts";
+import { allContainers, containerTotals, formatQuantities, isPodLevelResource } from "./pod-requests.ts";
 import { resourceNameErrors, validateResourceRequirements } from "./resource-list.ts";
 import { isHugePages } from "./resource-names.ts";
 
 /**
- * Applies to pods, but not to templates. If limits are set, a missing request defaults to the container total, or else
- * to the limit.
+ * Applies to a new or resized pod after mutating admission, but not to templates. If the pod has any request or limit,
+ * missing requests default to the container totals, and so does a limit that every container has.
  */
 export function defaultPodResources(spec: PodSpec): void {
+  const { resources } = spec;
+  if (resources === undefined || (resources.limits ?? resources.requests) === undefined) return;
+  defaultLimitedPodResources(spec);
+  requestContainerTotals(spec, resources);
+  for (const [name, total] of Object.entries(formatQuantities(containerTotals(spec, "limits")))) {
+    const request = resources.requests?.[name];
+    if (request === undefined || !isPodLevelResource(name)) continue;
+    if (allContainers(spec).every((each) => each.resources?.limits?.[name] !== undefined))
+      (resources.limits ??= {})[name] ??= compareQuantities(request, total) > 0 ? request : total;
+  }
+}
+
+/**
+ * The defaults before Kubernetes 1.37: if limits are set, a missing request defaults to the container total, or else to
+ * the limit. Static pods get only these, because their node computes them again at each start.
+ */
+export function defaultLimitedPodResources(spec: PodSpec): void {
   const { resources } = spec;
   if (resources === undefined || (resources.limits ?? resources.requests) === undefined) return;
   for (const [name, total] of containerTotals(spec, "limits"))
     if (isHugePages(name) && resources.requests?.[name] === undefined)
       (resources.limits ??= {})[name] ??= formatQuantity(total);
   if (resources.limits === undefined) return;
-  const totals = Object.entries(formatQuantities(containerTotals(spec, "requests")));
-  for (const [name, amount] of [
-    ...totals.filter(([each]) => !isHugePages(each)),
-    ...Object.entries(resources.limits),
-  ])
-    if (isPodLevelResource(name)) (resources.requests ??= {})[name] ??= amount;
+  requestContainerTotals(spec, resources);
+  for (const [name, limit] of Object.entries(resources.limits))
+    if (isPodLevelResource(name)) (resources.requests ??= {})[name] ??= limit;
+}
+
+function requestContainerTotals(spec: PodSpec, resources: ResourceRequirements): void {
+  for (const [name, total] of containerTotals(spec, "requests"))
+    if (name === "cpu" || name === "memory") (resources.requests ??= {})[name] ??= formatQuantity(total);
+}
+
+/** An update that omits the field keeps the stored value, because an old client drops fields that it does not know. */
+export function keepOmittedResources(spec: PodSpec, old: PodSpec): void {
+  if (old.resources !== undefined) spec.resources ??= copyOf(old.resources);
 }
 
 export function podResourceErrors(spec: PodSpec, path: string): FieldError[] {

@@ -24,7 +24,7 @@ export function preparePodStatus(object: PodObject, old: PodObject): void {
   if (old.metadata.ownerReferences === undefined) delete object.metadata.ownerReferences;
   else object.metadata.ownerReferences = old.metadata.ownerReferences;
   object.status ??= {};
-  if (!object.status.qosClass) object.status.qosClass = old.status?.qosClass ?? qosClassOf(object.spec);
+  if (!object.status.qosClass) object.status.qosClass = old.status?.qosClass ?? qosClassOf(old);
   keepClaimStatuses(object.status, old);
   keepObservedGenerations(object.status, old.status ?? {});
   dropDisabledFields(object.status);

@@ -2,7 +2,7 @@
 import { nameRule, dnsSubdomainErrors } from "../names.ts";
 import { defineKind } from "../kind.ts";
 import { type PodObject, podColumns, podRowConditions } from "./pod-columns.ts";
-import { qosClassOf } from "./pod-requests.ts";
+import { newQosClass, qosClassOf, type QosClass } from "./pod-requests.ts";
 import { dropInitContainerAnnotations, syncAppArmor } from "./pod-annotations.ts";
 import { defaultHostPorts, defaultPodSpec, dropDisabledPodFields } from "./pod-spec.ts";
 import {
@@ -11,7 +11,8 @@ import {
   validatePodUpdate,
 } from "./pod-update.ts";
 import { resizeSubresource } from "./pod-resize.ts";
-import { defaultPodResources } from "./pod-resources.ts";
+import { defaultLimitedPodResources, defaultPodResources, keepOmittedResources } from "./pod-resources.ts";
+import { mirrorKey } from "./pod-annotation-keys.ts";
 import { preparePodStatus, validatePodStatusUpdate } from "./pod-status.ts";
 import { validateNewPod } from "./pod-validation.ts";
 import { hostnameWarnings, podSpecWarnings } from "./pod-warnings.ts";
@@ -57,7 +58,6 @@ export const pod = defineKind<PodObject>({
     if (spec.hostNetwork === true) defaultHostPorts(spec);
     for (const container of [...(spec.containers ?? []), ...(spec.initContainers ?? [])])
       defaultRequests(container.resources);
-    defaultPodResources(spec);
   },
   dropDisabledFields({ spec }) {
     dropDisabledPodFields(spec);
@@ -67,7 +67,7 @@ export const pod = defineKind<PodObject>({
     initGeneration(object);
     syncAppArmor(object, (text) => context.warn(text));
     applyLabelKeys(object.spec, object.metadata.labels);
-    object.status = { phase: "Pending", qosClass: object.status?.qosClass || qosClassOf(object.spec) };
+    object.status = { phase: "Pending", qosClass: prepareResources(object) };
     if ((object.spec.schedulingGates ?? []).length > 0)
       object.status.conditions = [
         {
@@ -81,6 +81,7 @@ export const pod = defineKind<PodObject>({
   },
   prepareUpdate(object, old) {
     keepField(object, old, "status");
+    keepOmittedResources(object.spec, old.spec);
     bumpGenerationIfChanged(object, old);
   },
   validate: validateNewPod,
@@ -138,3 +139,13 @@ export const pod = defineKind<PodObject>({
   rowConditions: podRowConditions,
   resetFields: ["status"],
 });
+
+/** Defaults a new pod's resources, and returns its class. A mirror pod gets the same results as its static pod. */
+function prepareResources({ metadata, spec }: PodObject): QosClass {
+  if (metadata.annotations?.[mirrorKey] !== undefined) {
+    defaultLimitedPodResources(spec);
+    return qosClassOf({ spec });
+  }
+  defaultPodResources(spec);
+  return newQosClass(spec);
+}

@@ -167,16 +167,16 @@ function missingInContainers(names: readonly string[], object: KubeObject): stri
 }
 
 function podInScope(object: KubeObject, scope: ScopeRequirement): boolean {
-  const spec = (object as Pod).spec ?? { containers: [] };
+  const { spec = { containers: [] }, status } = object as Pod;
   switch (scope.scopeName) {
     case "Terminating":
       return hasActiveDeadline(spec);
     case "NotTerminating":
       return !hasActiveDeadline(spec);
     case "BestEffort":
-      return qosClassOf(spec) === "BestEffort";
+      return qosClassOf({ spec, status }) === "BestEffort";
     case "NotBestEffort":
-      return qosClassOf(spec) !== "BestEffort";
+      return qosClassOf({ spec, status }) !== "BestEffort";
     case "CrossNamespacePodAffinity":
       return usesCrossNamespaceAffinity(spec);
     case "PriorityClass":

@@ -25,8 +25,7 @@ import { localPathErrors } from "../paths.ts";
 const idRange = "must be between 0 and 2147483647, inclusive";
 const policies = [
   ["supplementalGroupsPolicy", ["Merge", "Strict"]],
-  // "MountOption" is behind the SELinuxMount feature gate.
-  ["seLinuxChangePolicy", ["Recursive"]],
+  ["seLinuxChangePolicy", ["MountOption", "Recursive"]],
 ] as const;
 
 export function validatePodSecurityContext(

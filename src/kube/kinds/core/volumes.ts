@@ -11,7 +11,15 @@ import type {
 } from "#kube/kinds/types/core-v1.d.ts";
 import { podCertificateSourceErrors, trustBundleSourceErrors } from "./certificate-sources.ts";
 import { validateFieldRef, validateResourceFieldRef } from "./environment.ts";
-import { type FieldError, duplicate, forbidden, invalid, notSupported, required } from "../field-error.ts";
+import {
+  type FieldError,
+  duplicate,
+  forbidden,
+  invalid,
+  notSupported,
+  required,
+  tightened,
+} from "../field-error.ts";
 import { templateMetadataErrors } from "../metadata.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "../names.ts";
 import { localNonReservedPathErrors, localPathErrors } from "../paths.ts";
@@ -130,9 +138,8 @@ function validateSource(volume: Volume, podName: string, path: string): FieldErr
   const owner = { name: volume.name ?? "", persistent: false };
   return oneSourceErrors(volume, sourceOrder, path, (name, source, fieldPath) => {
     const errors = validators[name]?.(source, fieldPath, owner) ?? [];
-    // A template may omit the image, for admission to fill in.
-    if (name === "image" && podName !== "")
-      errors.unshift(...requiredFields(source, ["reference"], fieldPath));
+    // Before Kubernetes 1.37, a template could omit the image.
+    if (name === "image") errors.unshift(...tightened(requiredFields(source, ["reference"], fieldPath)));
     const claim = `${podName}-${volume.name}`;
     if (name === "ephemeral" && volume.name && podName !== "")
       errors.push(

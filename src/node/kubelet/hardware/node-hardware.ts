@@ -60,10 +60,10 @@ export class NodeHardware {
   }
 
   /** Returns upstream's message if a manager policy forbids resizing the pod. */
-  checkResize({ metadata, spec }: Pod): string | undefined {
+  checkResize({ metadata, spec, status }: Pod): string | undefined {
     const { cpuManagerPolicy, memoryManagerPolicy } = this.#host.settings.current;
     const allocations = this.#loaded?.managers.allocations.of(metadata.uid) ?? [];
-    if (qosClassOf(spec) !== "Guaranteed") return undefined;
+    if (qosClassOf({ spec, status }) !== "Guaranteed") return undefined;
     const prefix = "Resize is infeasible for Guaranteed Pods alongside";
     if (cpuManagerPolicy === "static" || allocations.some(({ cpus }) => cpus.length > 0))
       return `${prefix} CPU Manager policy "static"`;

@@ -2,6 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { arch, cpus, release, totalmem } from "node:os";
+import { readConfinement } from "#lib/host/confinement.ts";
 import { readKernelFile } from "#lib/host/kernel-file.ts";
 import { readHugePages } from "#node/resource-managers/huge-pages.ts";
 import type { HugePages } from "#node/resource-managers/huge-pages.ts";
@@ -23,6 +24,7 @@ export interface Machine {
   osImage: string;
   architecture: string;
   hasAppArmor: boolean;
+  isInUserNamespace: boolean;
 }
 
 export async function readMachine(dataDir: string): Promise<Machine> {
@@ -37,6 +39,7 @@ export async function readMachine(dataDir: string): Promise<Machine> {
     kernelVersion: release(),
     osImage: /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(osRelease)?.[1] ?? "Linux",
     architecture: arch() === "x64" ? "amd64" : arch(),
+    isInUserNamespace: (await readConfinement()).isInUserNamespace,
     hasAppArmor:
       existsSync("/sys/kernel/security/apparmor") &&
       (await readKernelFile("/sys/module/apparmor/parameters/enabled")).startsWith("Y"),

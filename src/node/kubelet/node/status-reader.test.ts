@@ -8,7 +8,7 @@ import { noCapabilities } from "../plan/runtime-capabilities.ts";
 import { readMachine } from "./machine.ts";
 import { readNodeStatus } from "./status-reader.ts";
 
-const machine = await readMachine(tmpdir());
+const machine = { ...(await readMachine(tmpdir())), isInUserNamespace: true };
 const images = [{ names: ["site.test/app:1"], sizeBytes: 1 }];
 const failing = () => Promise.reject(new Error("connect ECONNREFUSED (2026-01-01T00:00:00.000Z)"));
 
@@ -26,7 +26,11 @@ async function statusWith(runtime: object, cgroupProblem?: string) {
   const allocatable = allocatableOf(machine, defaultSettings);
   const facts = { ...machine, ...node, allocatable, isShuttingDown: false, cgroupProblem };
   const status = await readNodeStatus(context, facts, [], { images });
-  return { images: status.images ?? [], ...status.conditions?.find(({ type }) => type === "Ready") };
+  return {
+    images: status.images ?? [],
+    nodeInfo: status.nodeInfo,
+    ...status.conditions?.find(({ type }) => type === "Ready"),
+  };
 }
 
 test("a failed image listing keeps the last list, and an empty one clears it", async () => {
@@ -45,4 +49,8 @@ test("the Ready condition includes the runtime's error", async () => {
 
 test("a node without the memory cgroup is not Ready", async () => {
   assert.partialDeepStrictEqual(await statusWith({}, "disabled"), { status: "False", message: "disabled" });
+});
+
+test("a node reports that it runs in a user namespace", async () => {
+  assert.equal((await statusWith({})).nodeInfo?.runningInUserNamespace, true);
 });

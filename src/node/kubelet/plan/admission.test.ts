@@ -94,6 +94,8 @@ test("only sysctls in the pod's own namespaces can be allowed", () => {
     check("net.core.somaxconn", "net.core"),
     'forbidden sysctl: "net.core.somaxconn" not allowlisted',
   );
+  for (const name of ["notsent_lowat", "slow_start_after_idle"])
+    assert.equal(check(`net.ipv4.tcp_${name}`, ""), undefined);
   assert.match(check("vm.swappiness", "*") ?? "", /not allowlisted/);
   assert.match(check("kernel.sem", "*", { hostIPC: true }) ?? "", /with host IPC enabled/);
   assert.match(check("net.ipv4.tcp_syncookies", "", { hostNetwork: true }) ?? "", /with host Net enabled/);

@@ -67,7 +67,7 @@ export function requestsOf(pod: Pod): PodRequests {
     amounts.delete(resourceName);
   // Static pods are never preempted, because no controller would replace them.
   const priority = isStatic(pod) ? Infinity : priorityOf(pod);
-  return { uid: pod.metadata.uid, priority, amounts, ports: hostPorts(pod), qos: qosClassOf(pod.spec) };
+  return { uid: pod.metadata.uid, priority, amounts, ports: hostPorts(pod), qos: qosClassOf(pod) };
 }
 
 export function totalRequested(admitted: readonly PodRequests[], resource: string): number {
@@ -100,7 +100,7 @@ function checkPressure(pod: Pod, { pressures }: NodeState): PodFailure | undefin
     spec: { taints: [{ key: "node.kubernetes.io/memory-pressure", effect: "NoSchedule" }] },
   };
   const toleratesMemoryPressure =
-    qosClassOf(pod.spec) !== "BestEffort" || !untoleratedTaint(pod, tainted, ["NoSchedule"]);
+    qosClassOf(pod) !== "BestEffort" || !untoleratedTaint(pod, tainted, ["NoSchedule"]);
   if (toleratesMemoryPressure && pressures.every((each) => each === "MemoryPressure")) return undefined;
   return { reason: evictedReason, message: `The node had condition: [${pressures.join(" ")}]. ` };
 }

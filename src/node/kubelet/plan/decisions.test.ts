@@ -92,7 +92,7 @@ test("a larger memory request lowers the OOM score, and a sidecar is not killed 
   const requesting = (memory: string) => ({ resources: { requests: { memory } } });
   const scores = (spec: Partial<PodSpec>) => {
     const podSpec = podOf(spec).spec;
-    return allContainers(podSpec).map((each) => oomScoreAdjustment(podSpec, each, 4 * 2 ** 30));
+    return allContainers(podSpec).map((each) => oomScoreAdjustment({ spec: podSpec }, each, 4 * 2 ** 30));
   };
   const containers = [container("a", requesting("1Gi")), container("b", requesting("2Gi"))];
   const initContainers = [container("side", { restartPolicy: "Always" }), container("init")];

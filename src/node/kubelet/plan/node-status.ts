@@ -26,6 +26,7 @@ export interface NodeFactsInput {
   kernelVersion: string;
   osImage: string;
   architecture: string;
+  isInUserNamespace: boolean;
   runtimeVersion: string;
   version: string;
 }
@@ -91,6 +92,7 @@ export function nodeStatus(
       kubeProxyVersion: facts.version,
       operatingSystem: "linux",
       architecture: facts.architecture,
+      runningInUserNamespace: facts.isInUserNamespace,
       ...(facts.swapBytes > 0 && { swap: { capacity: facts.swapBytes } }),
     },
   };

@@ -4,7 +4,7 @@ import { timestamp } from "#kube/kinds/time.ts";
 import type { ContainerStatus, Pod, PodCondition } from "../types.ts";
 import type { ContainerStatusInput } from "./container-status.ts";
 import { isSidecar } from "./containers.ts";
-import { hasBeenStarted } from "./pod-phase.ts";
+import { hasBeenStarted, isTerminal } from "./pod-phase.ts";
 import { resizeConditions } from "./resize-status.ts";
 import type { ResizeState } from "./resize-status.ts";
 import { runningFromEarlierRounds } from "./restart-rounds.ts";
@@ -32,13 +32,11 @@ export function podConditions(
   init: readonly ContainerStatus[],
   apps: readonly ContainerStatus[],
 ): PodCondition[] {
-  const { pod, view, nowMs } = input;
+  const { pod, nowMs } = input;
   const old = pod.status?.conditions ?? [];
-  const sandbox = view.sandboxes[0];
-  const sandboxReady = sandbox?.ready === true && (pod.spec.hostNetwork === true || sandbox.ips.length > 0);
   const containersReady = containersReadyCondition(pod, phase, init, apps);
   const own = [
-    { type: "PodReadyToStartContainers", status: sandboxReady && !input.ended ? "True" : "False" },
+    sandboxCondition(input),
     initializedCondition(input, phase, init, apps),
     readyCondition(pod, containersReady),
     containersReady,
@@ -66,6 +64,20 @@ export function podConditions(
 /** Returns the field for a status or a condition. A pod stored by an older release may have no generation. */
 export function observedGenerationOf({ metadata }: Pod): { observedGeneration?: number } {
   return metadata.generation ? { observedGeneration: metadata.generation } : {};
+}
+
+function sandboxCondition({ pod, view, ended }: ContainerStatusInput): PodCondition {
+  const type = "PodReadyToStartContainers";
+  const notReady = (message: string) => ({ type, status: "False", reason: "PodSandboxNotReady", message });
+  const old = pod.status?.conditions?.find((each) => each.type === type);
+  // Neither an upgrade nor the removal of its sandbox rewrites the status of a finished pod.
+  if (ended && old?.status === "False" && isTerminal(pod.status?.phase ?? ""))
+    return old.message ? notReady(old.message) : { type, status: "False" };
+  const [sandbox] = view.sandboxes;
+  if (sandbox === undefined) return notReady("no pod sandbox exists");
+  if (!sandbox.ready || ended) return notReady("pod sandbox is not ready");
+  if (!pod.spec.hostNetwork && sandbox.ips.length === 0) return notReady("pod sandbox has no IP address");
+  return { type, status: "True" };
 }
 
 function restartingCondition({ pod, view }: ContainerStatusInput, phase: string): PodCondition {

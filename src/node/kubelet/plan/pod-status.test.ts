@@ -96,6 +96,22 @@ test("a new pod waits for its containers", () => {
   assert.equal(ready?.message, "containers with unready status: [main]");
 });
 
+test("PodReadyToStartContainers says why it is false, and does not change once the pod has finished", () => {
+  const why = (pod: Pod, view: PodView, overrides = {}) => {
+    const { status: value, reason, message } = status(pod, view, overrides).conditions![0]!;
+    return [value, reason, message].filter(Boolean).join(": ");
+  };
+  const withoutIp = viewOf([], [sandbox({ ips: [] })]);
+  assert.equal(why(podOf({}), emptyView), "False: PodSandboxNotReady: no pod sandbox exists");
+  assert.equal(why(podOf({}), withoutIp), "False: PodSandboxNotReady: pod sandbox has no IP address");
+  assert.equal(why(podOf({ hostNetwork: true }), withoutIp), "True");
+  const stopped = viewOf([exited("main", 0)], [sandbox({ ready: false })]);
+  const finished = { ...podOf({}), status: status(podOf({}), stopped, ended) };
+  assert.equal(why(finished, emptyView, ended), "False: PodSandboxNotReady: pod sandbox is not ready");
+  finished.status.conditions = [{ type: "PodReadyToStartContainers", status: "False" }];
+  assert.equal(why(finished, stopped, ended), "False");
+});
+
 test("app containers wait with PodInitializing while init containers run", () => {
   const result = status(podOf({ initContainers: [container("i")] }), viewOf([instance("i")]));
   assert.deepEqual(result.containerStatuses?.[0]?.state, { waiting: { reason: "PodInitializing" } });

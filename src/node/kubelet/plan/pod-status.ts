@@ -47,7 +47,7 @@ export function computePodStatus(input: StatusInput): PodStatus {
     ...podResourceStatus(pod, ended ? {} : input.resize),
     phase: reportedPhase(phase, before, ended),
     conditions,
-    qosClass: old.qosClass ?? qosClassOf(pod.spec),
+    qosClass: old.qosClass ?? qosClassOf(pod),
     startTime: old.startTime ?? timestamp(input.nowMs),
     containerStatuses: apps.toSorted(byName),
     ...(init.length > 0 ? { initContainerStatuses: init } : {}),
@@ -65,7 +65,7 @@ export function rejectedStatus(pod: Pod, { reason, message }: PodFailure, nowMs:
     phase: "Failed",
     reason,
     message: `Pod was rejected: ${message}`,
-    qosClass: pod.status?.qosClass ?? qosClassOf(pod.spec),
+    qosClass: pod.status?.qosClass ?? qosClassOf(pod),
     startTime: timestamp(nowMs),
   };
 }

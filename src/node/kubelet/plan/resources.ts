@@ -10,7 +10,7 @@ import {
 } from "#kube/kinds/core/pod-requests.ts";
 import type { WithResources } from "#kube/kinds/core/pod-requests.ts";
 import { quantityMilliValue, quantityValue } from "#kube/kinds/quantity.ts";
-import type { PodSpec } from "../types.ts";
+import type { Pod, PodSpec } from "../types.ts";
 import type { ContainerEntry } from "./containers.ts";
 import { milliCpu, quantityBytes } from "./quantity.ts";
 
@@ -76,11 +76,11 @@ export function podLimits(spec: PodSpec, periodUs = defaultCpuPeriodUs): CgroupL
  * containers.
  */
 export function oomScoreAdjustment(
-  spec: PodSpec,
+  { spec, status }: Pick<Pod, "spec" | "status">,
   { container, kind }: ContainerEntry,
   memoryCapacityBytes: number,
 ): number {
-  const qos = qosClassOf(spec);
+  const qos = qosClassOf({ spec, status });
   if (qos === "Guaranteed" || spec.priorityClassName === "system-node-critical") return -997;
   if (qos === "BestEffort") return 1000;
   const requestOf = ({ resources }: WithResources) => quantityBytes(resources?.requests?.["memory"]) ?? 0;

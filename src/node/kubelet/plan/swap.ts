@@ -15,6 +15,6 @@ export function limitedSwapBytes(
 ): number {
   const request = quantityBytes(resources?.requests?.["memory"]) ?? 0;
   const isFixed = request === quantityBytes(resources?.limits?.["memory"]);
-  if (qosClassOf(pod.spec) !== "Burstable" || isCritical(pod) || isFixed) return 0;
+  if (qosClassOf(pod) !== "Burstable" || isCritical(pod) || isFixed) return 0;
   return Math.floor(Math.min(request / machine.memoryBytes, 1) * machine.swapBytes);
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { qosClassOf } from "#kube/kinds/core/pod-requests.ts";
 import { staticPodOf } from "./manifest.ts";
 
 test("a static pod with a large integer keeps the UID that it had when integers were rounded", () => {
@@ -12,4 +13,18 @@ test("a static pod with a large integer keeps the UID that it had when integers 
   assert.equal(pod.spec.terminationGracePeriodSeconds, 999_999_999_999_999_999n);
   assert.equal(pod.metadata.uid, podWith("1000000000000000000").metadata.uid);
   assert.notEqual(pod.metadata.uid, podWith("30").metadata.uid);
+});
+
+test("a static pod keeps the pod-level defaults and QoS class that it had in Kubernetes 1.36", () => {
+  const amounts = { cpu: "1", memory: "1Gi" };
+  for (const [resources, defaulted, qosClass] of [
+    [{}, {}, "BestEffort"],
+    [{ requests: amounts }, { requests: amounts }, "Burstable"],
+    [{ limits: amounts }, { requests: amounts, limits: amounts }, "Guaranteed"],
+  ] as const) {
+    const spec = { resources, containers: [{ name: "c", image: "i", resources: { limits: amounts } }] };
+    const text = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "a" }, spec });
+    const pod = staticPodOf({ path: "/a.yaml", text }, "node");
+    assert.deepEqual([pod.spec.resources, qosClassOf(pod)], [defaulted, qosClass]);
+  }
 });

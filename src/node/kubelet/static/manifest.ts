@@ -4,6 +4,7 @@ import { firstReferencedResource } from "#kube/kinds/core/pod-references.ts";
 import type { ConfigFile } from "#kube/config-file/input-file.ts";
 import { isObject } from "#lib/base/json.ts";
 import { mirrorKey } from "#kube/kinds/core/pod-annotation-keys.ts";
+import { defaultLimitedPodResources } from "#kube/kinds/core/pod-resources.ts";
 import { pod as podKind } from "#kube/kinds/core/pod.ts";
 import { decode } from "#kube/kinds/decode.ts";
 import { dnsLabelErrors, dnsSubdomainErrors } from "#kube/kinds/names.ts";
@@ -43,6 +44,7 @@ export function staticPodOf({ path, text }: ConfigFile, nodeName: string): Pod {
     },
   };
   podKind.applyDefaults?.(pod);
+  defaultLimitedPodResources(pod.spec);
   podKind.dropDisabledFields?.(pod);
   const [problem] = validateStaticPod(pod);
   if (problem !== undefined) throw new Error(problem);
