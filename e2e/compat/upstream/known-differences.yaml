@@ -74,7 +74,7 @@
   reason: Declarative validation reports only that an empty field is required.
 - difference: ^Job\b.*trivet:.*spec\.template\.spec\b.*"Volumes
   reason: More fields of a suspended Job's template are mutable, and errors for the rest have a different path.
-- difference: ^(\S+\] )?(ServiceAccount|Node|ResourceQuota)\b[^\n]*(as=Table|table)
+- difference: ^(\S+\] )?(ServiceAccount|Node|ResourceQuota|CustomResourceDefinition)\b[^\n]*(as=Table|table)
   reason: The table columns of these kinds have changed.
 - difference: trivet:.*without impersonating a user name
   reason: Impersonation without a user name is now a client error instead of a server error.
@@ -123,6 +123,36 @@
   reason: Errors about JSON continue their path inside fields that decode themselves.
 - difference: ^GET \S+labelSelector=\S*,,\)
   reason: A set in a label selector may end in two commas.
+- text: error (decoding (YAML|patch). error converting YAML to JSON|encoding patch)
+  as: error in YAML
+  reason: The errors for an apply that is not YAML are reworded in 1.37.
+- text: (?<=error (strict )?decoding )YAML
+  as: patch
+  reason: The other errors for a malformed apply are reworded in 1.37.
+- difference: upstream:.*(unexpected end of JSON input|invalid character|exceeded max depth).*trivet:.*invalid JSON patch
+  reason: In 1.37, all patches that are not JSON get the same error.
+- text: \bprecondition failed
+  as: Precondition failed
+  reason: In 1.37, the error for deleting a CRD is in lower case.
+- difference: ^DELETE [^\n]*"ignoreStoreReadErrorWithClusterBreakingPotential":true
+  reason: In 1.37, this option never deletes a readable object.
+- difference: ^POST \S+/binding\S* [^\n]*"Not a name"
+  reason: In 1.37, a binding's node name is validated.
+- difference: '^Pod/\S+ [^\n]* spec\.resources\b|^\S+\] Pod/.*upstream:.*(spec\.resources\.|f:spec\.f:resources\.)'
+  reason: In 1.37, pod-level resources have more defaults, which apply only to a new or resized pod and have no field manager.
+- difference: '^(Pod/running create|\S+\] Pod/)[^\n]*\nupstream: body\.status\.qosClass: \S+\ntrivet: body\.status\.qosClass: \S+$'
+  reason: In 1.37, the QoS class that a client submits for a new pod is ignored.
+- difference: ^\S+ [^\n]*template\.spec\.volumes\[\d+\]\.image = \{\}
+  reason: In 1.37, a template's image volume needs a reference.
+- text: \\*"MountOption\\*", (?=\\*"Recursive)
+  reason: In 1.37, seLinuxChangePolicy has another value.
+- text: (?<=must be between 0 and )4294967295
+  as: "2147483647"
+  reason: In 1.37, a container's status may report any 32-bit user.
+- text: webhooks\[\d+\]\.rules\[\d+\]. \S+ is excluded from admission webhooks[^"]*
+  reason: In 1.37, a webhook rule for reviews causes a warning.
+- text: x-kubernetes-list-type. set for items of type \\"\w+\\" is not supported[^"]*
+  reason: In 1.37, a set of objects or lists in a CRD causes a warning.
 - text: will be considered invalid in a future Kubernetes release
   as: is invalid
   reason: Warnings about non-standard IP addresses no longer refer to the future.

@@ -161,7 +161,10 @@ test("a validating policy adds audit annotations, skipping null and blank values
   await post(`${group}/validatingadmissionpolicies`, {
     spec: {
       matchConstraints: { resourceRules: [rule] },
-      validations: [{ expression: "true" }, { expression: "false", message: "no" }],
+      validations: [
+        { expression: "true" },
+        ...Array.from({ length: 60 }, () => ({ expression: "false", message: "no" })),
+      ],
       auditAnnotations: ["' text '", "null", "''"].map((valueExpression, index) => ({
         key: `k${index}`,
         valueExpression,
@@ -181,7 +184,15 @@ test("a validating policy adds audit annotations, skipping null and blank values
       ["a/k0", "text"],
       [
         "validation.policy.admission.k8s.io/validation_failure",
-        '[{"message":"no","policy":"a","binding":"a","expressionIndex":1,"validationActions":["Audit"]}]',
+        JSON.stringify(
+          Array.from({ length: 50 }, (_, index) => ({
+            message: "no",
+            policy: "a",
+            binding: "a",
+            expressionIndex: index + 1,
+            validationActions: ["Audit"],
+          })),
+        ),
       ],
     ],
   );

@@ -19,6 +19,8 @@ import { rejection } from "./rejection.ts";
 type Policies = BoundPolicies<ValidatingPolicy, ValidatingAdmissionPolicyBinding>;
 type Denial = PolicyError & { reason?: string };
 
+const maxAuditedFailures = 50;
+
 export function validatingAdmissionPolicy(
   registry: ResourceRegistry,
   authorizer: Authorizer,
@@ -59,11 +61,10 @@ async function validateAll(
       annotations.getOrInsert(`${names.policy}/${key}`, new Set()).add(value);
   }
   for (const [key, values] of annotations) request.audit?.annotate(key, [...values].join(", "));
-  // An audit annotation can be set only once, so upstream reports only the first failure.
   if (audited.length > 0)
     request.audit?.annotate(
       "validation.policy.admission.k8s.io/validation_failure",
-      JSON.stringify([audited[0]]),
+      JSON.stringify(audited.slice(0, maxAuditedFailures)),
     );
   if (denials[0] !== undefined) throw denialError(request, denials[0]);
 }

@@ -1,10 +1,10 @@
-/** Errors and warnings that depend on a stored object. The expectations follow Kubernetes 1.36. */
+/** Errors and warnings that depend on a stored object. The expectations follow Kubernetes 1.37. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { allKinds } from "#kube/kinds/all.ts";
 import { applyMergePatch } from "#kube/patch/merge-patch.ts";
 import { minimalObject } from "./minimal-objects.test-support.ts";
-import { jsonClient, testServer } from "./server.test-support.ts";
+import { jsonClient, RawBody, testServer } from "./server.test-support.ts";
 
 const api = testServer();
 const send = jsonClient(api);
@@ -65,9 +65,46 @@ test("the start time of a running Job is immutable", async () => {
   assert.match(body.message, /Invalid value: null: field is immutable for unsuspended job once set$/);
 });
 
-test("a reserved name of an admission configuration causes a warning", async () => {
-  const path = await create("mutatingwebhookconfigurations", { metadata: { name: "a.static.k8s.io" } });
-  assert.match((await send("PATCH", path, {})).warnings.join(), /reserved for static manifest-based/);
+test("a reserved name is refused for a new admission configuration, and causes a warning for a stored one", () => {
+  const kinds = allKinds.filter(({ group }) => group === "admissionregistration.k8s.io");
+  assert.equal(kinds.length, 6);
+  const object = { metadata: { name: "a.static.k8s.io" }, spec: {} };
+  const reserved = /reserved for static manifest-based/;
+  for (const kind of kinds) {
+    assert.match(kind.validate!(object).at(-1)!.message, reserved);
+    assert.doesNotMatch(JSON.stringify(kind.validateUpdate!(object, object)), reserved);
+    assert.match(kind.warnings!(object, object).join(), reserved);
+  }
+});
+
+test("a webhook rule that names a review causes a warning, unless it has a wildcard", async () => {
+  const path = await create("validatingwebhookconfigurations");
+  const rule = { apiGroups: ["authorization.k8s.io"], apiVersions: ["*"], operations: ["CREATE"] };
+  const resources = ["subjectaccessreviews", "tokenreviews", "subjectaccessreviews"];
+  const rules = [
+    { ...rule, apiGroups: ["*"], resources },
+    { ...rule, resources },
+  ];
+  const clientConfig = { url: "https://webhook.invalid" };
+  const webhooks = [
+    { name: "a.example.com", sideEffects: "None", admissionReviewVersions: ["v1"], clientConfig, rules },
+  ];
+  const { warnings } = await send("PATCH", `${path}?dryRun=All`, { webhooks });
+  assert.deepEqual(warnings, [
+    '299 - "webhooks[0].rules[1]: subjectaccessreviews.authorization.k8s.io is excluded from admission webhooks; this rule will have no effect"',
+  ]);
+});
+
+test("a malformed patch is refused before its object is looked up", async () => {
+  for (const [type, text, expected] of [
+    ["merge-patch+json", "{", /^invalid JSON patch$/],
+    ["apply-patch+yaml", "a: [", /^error encoding patch: yaml: /],
+    ["apply-patch+yaml", "{", /^error decoding patch: error converting YAML to JSON: yaml: /],
+  ] as const) {
+    const path = "/api/v1/namespaces/default/configmaps/missing?fieldManager=a";
+    const { body } = await send("PATCH", path, new RawBody(text), { type: `application/${type}` });
+    assert.match(body.message, expected);
+  }
 });
 
 test("a rejected eviction reports why the PodDisruptionBudget allows no disruption", async () => {
@@ -98,4 +135,11 @@ test("a rejected eviction reports why the PodDisruptionBudget allows no disrupti
     const { body } = await send("POST", `${pod}/eviction`, { metadata: { name: "sample" } });
     assert.match(body.details.causes[0].message, expected);
   }
+  const disruptedPods = Object.fromEntries(
+    Array.from({ length: 2001 }, (_, index) => [index, condition.lastTransitionTime]),
+  );
+  await send("PATCH", `${budget}/status`, { status: { disruptedPods } });
+  const { status, body } = await send("POST", `${pod}/eviction`, { metadata: { name: "sample" } });
+  assert.deepEqual([status, body.details.causes[0].reason], [403, "DisruptionBudget"]);
+  assert.match(body.details.causes[0].message, /currently: too many pending evictions not confirmed/);
 });

@@ -124,11 +124,15 @@ export const otherValidationCases: readonly ValidationCase[] = casesFromRows(
       `status.conditions[1].reason: Invalid value: "1": ${reason}`,
       "status.currentHealthy: Invalid value: -1: must be greater than or equal to 0",
     ],
-    ["deployments", { spec: { template: { spec: { volumes: [{ name: "v", image: {} }] } } } }],
+    [
+      "deployments",
+      { spec: { template: { spec: { volumes: [{ name: "v", image: {} }] } } } },
+      "spec.template.spec.volumes[0].image.reference: Required value",
+    ],
     [
       "volumeattachments/status",
       { status: { attachError: { message: "m".repeat(1025) } } },
-      "status.attachError.message: Too long: may not be more than 262144 bytes",
+      "status.attachError.message: Too long: may not be more than 1024 bytes",
     ],
     [
       "flowschemas/status",

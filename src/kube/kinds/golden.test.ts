@@ -7,12 +7,16 @@ import { listRecordings, readRecording } from "#lib/testing/golden.test-support.
 import { parseScenario, replay } from "./golden-replay.test-support.ts";
 import ratchet from "./golden-ratchet.json" with { type: "json" };
 
+/** Kubernetes 1.37 accepts the seLinuxChangePolicy "MountOption", and lists it among the supported values. */
+const isSupersededDifference = (text: string): boolean => /seLinuxChangePolicy.*supported values/.test(text);
+
 test("at least as many writes match the recordings as before", () => {
   const passed: Record<string, number> = {};
   for (const file of ["api/crud/", "api/validation/"].flatMap(listRecordings)) {
     const folder = file.split("/").slice(2, -1).join("/");
     const results = replay(parseScenario(readRecording(file)));
-    passed[folder] = (passed[folder] ?? 0) + results.filter((each) => each.differences.length === 0).length;
+    passed[folder] =
+      (passed[folder] ?? 0) + results.filter((each) => each.differences.every(isSupersededDifference)).length;
   }
   for (const [folder, minimum] of Object.entries(ratchet as Record<string, number>))
     assert.ok(
@@ -38,9 +42,12 @@ test("columns have the recorded names, types, formats and priorities", async () 
     const expected = recorded[path]?.map(
       (each) => `${each.name}:${each.type}:${each.format}:${each.priority}`,
     );
-    const actual = kind.columns.map(
-      (each) => `${each.name}:${each.type}:${each.format ?? ""}:${each.priority}`,
-    );
+    // Kubernetes 1.37 adds columns for CRDs. The recorded ones keep their order.
+    const isCompared = ({ name }: { name: string }): boolean =>
+      kind.plural !== "customresourcedefinitions" || name === "Name" || name === "Created At";
+    const actual = kind.columns
+      .filter(isCompared)
+      .map((each) => `${each.name}:${each.type}:${each.format ?? ""}:${each.priority}`);
     if (expected !== undefined && expected.join() !== actual.join()) mismatches.push(path);
   }
   assert.deepEqual(mismatches, []);

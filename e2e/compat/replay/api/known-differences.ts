@@ -37,6 +37,21 @@ export const knownDifferences: KnownDifferences = {
     /requestPolicy\.default = 7: body\.(message|details\.causes\.0\.field)$/,
   // The message quotes the Dangling condition, which in Trivet is written by a controller.
   "api/crud/flowcontrol.apiserver.k8s.io/FlowSchema/patch.json": /^change (kind|apiVersion): .*\.message$/,
-  // Trivet removes the clean-up finalizer sooner if the CRD has no objects.
-  "api/crud/apiextensions.k8s.io/CustomResourceDefinition/delete.json": /: body\.metadata\.finalizers\.2$/,
+  // Trivet removes the clean-up finalizer sooner if the CRD has no objects. 1.37 writes "precondition" in lower case.
+  "api/crud/apiextensions.k8s.io/CustomResourceDefinition/delete.json":
+    /: body\.metadata\.finalizers\.2$|^\w+ precondition fails: body\.message$/,
+  // 1.37 has new columns after the name.
+  "api/formats/kinds/apiextensions.k8s.io-CustomResourceDefinition.json":
+    /: body\.(columnDefinitions|rows\.0\.cells)\.[1-7]\b/,
+  // 1.37 rewords the errors for malformed patches.
+  "api/apply/errors/requests.json": /^bad (json|yaml): body\.message$/,
+  "api/patch/general/bodies.json":
+    /^((json|merge|smp): (empty|text|broken|yaml)|apply: (text|list|number|broken)): body\.message$/,
+  "api/patch/merge/objects.json": /^(broken|empty|yaml): body\.message$/,
+  "api/validation/general/field-validation-strict.json": /^apply without unknown: body\.message$/,
+  // In 1.37, a resize that omits the pod-level resources keeps them, without their field managers.
+  "api/subresources/resize/pod-level.json": /^removed: |^read: body\.metadata\.managedFields\./,
+  // 1.37 accepts the seLinuxChangePolicy "MountOption". The additional pod shifts the numbers of later placeholders.
+  "api/validation/core/Pod/special-groups-and-labels.json":
+    /^change policy (mount: |unknown: .*\.message$|recursive: .*\.(uid|volume(Mount)?s\.0\.name)$)/,
 };

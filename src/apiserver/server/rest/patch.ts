@@ -32,7 +32,7 @@ import {
   unknownFieldTexts,
 } from "#apiserver/codec/body.ts";
 import { depthError } from "#kube/yaml/depth.ts";
-import { describeJsonError, jsonTypeOf } from "#kube/kinds/json-error.ts";
+import { jsonTypeOf } from "#kube/kinds/json-error.ts";
 import { parseYaml } from "#kube/yaml/read.ts";
 import { YamlError } from "#kube/yaml/source.ts";
 import type { HandlerResult } from "#apiserver/codec/handler-result.ts";
@@ -94,15 +94,12 @@ export function parsePatch(
   fieldValidation: FieldValidation,
 ): ParsedPatch {
   const text = Buffer.from(http.body).toString("utf8");
-  const decodeFailure = (reason: string) =>
-    badRequest(format === "strategic" ? reason : `error decoding patch: ${reason}`);
-  const nesting = depthError(http.body);
-  if (nesting !== undefined) throw decodeFailure(nesting);
+  if (depthError(http.body) !== undefined) throw badRequest("invalid JSON patch");
   let value: unknown;
   try {
     value = parseExactJson(text);
   } catch {
-    throw decodeFailure(describeJsonError(Buffer.from(http.body).toString("latin1")));
+    throw badRequest("invalid JSON patch");
   }
   if (fieldValidation === "Ignore") return { value, strictErrors: [] };
   if (format === "json") {
@@ -291,12 +288,14 @@ export function parseApplied(
     ({ value, duplicates } = parseYaml(request.http.body));
   } catch (error) {
     if (!(error instanceof YamlError)) throw error;
-    throw badRequest(`error decoding YAML: error converting YAML to JSON: ${error.message}`);
+    const looksLikeJson = /^\s*\{/.test(Buffer.from(request.http.body).toString("latin1"));
+    const step = looksLikeJson ? "decoding patch: error converting YAML to JSON" : "encoding patch";
+    throw badRequest(`error ${step}: ${error.message}`);
   }
   const document = (value ?? {}) as Record<string, unknown>;
   if (typeof document !== "object" || Array.isArray(document)) {
     throw badRequest(
-      `error decoding YAML: error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type map[string]interface {}`,
+      `error decoding patch: error unmarshaling JSON: while decoding JSON: json: cannot unmarshal ${jsonTypeOf(value)} into Go value of type map[string]interface {}`,
     );
   }
   const { apiVersion, kind } = document;
@@ -327,6 +326,6 @@ export function reportDuplicates(
 ): void {
   if (duplicates.length === 0 || fieldValidation === "Ignore") return;
   if (fieldValidation === "Strict")
-    throw badRequest(`error strict decoding YAML: error converting YAML to JSON: ${duplicates.join(", ")}`);
+    throw badRequest(`error strict decoding patch: error converting YAML to JSON: ${duplicates.join(", ")}`);
   warnings.push(...asWarnings(duplicates));
 }

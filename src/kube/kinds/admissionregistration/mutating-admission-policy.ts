@@ -5,7 +5,7 @@ import { type FieldError, invalid, notSupported, required } from "../field-error
 import { defineKind } from "../kind.ts";
 import type { WithSpec } from "../object.ts";
 import { withGeneration } from "../strategy.ts";
-import { reservedNameWarnings, mutatingOperationErrors } from "./policy-rules.ts";
+import { withReservedNames, mutatingOperationErrors } from "./policy-rules.ts";
 import { defaultPolicySpec, paramKindColumn, policySpecErrors } from "./policy-spec.ts";
 
 export type MutatingPolicy = WithSpec<MutatingAdmissionPolicy>;
@@ -22,9 +22,7 @@ export const mutatingAdmissionPolicy = defineKind<MutatingPolicy>({
   unconditionalUpdate: false,
   ...withGeneration<MutatingPolicy>(["spec"]),
   applyDefaults: ({ spec }) => defaultPolicySpec(spec),
-  validate: validatePolicy,
-  validateUpdate: validatePolicy,
-  warnings: reservedNameWarnings,
+  ...withReservedNames(validatePolicy),
   columns: [
     nameColumn,
     integer(

@@ -12,7 +12,7 @@ import { sortedEntries } from "../metadata.ts";
 import { dnsSubdomainErrors, pathSegmentErrors } from "../names.ts";
 import type { WithSpec } from "../object.ts";
 import { withGeneration } from "../strategy.ts";
-import { defaultMatchResources, reservedNameWarnings, validateMatchResources } from "./policy-rules.ts";
+import { defaultMatchResources, withReservedNames, validateMatchResources } from "./policy-rules.ts";
 
 export type PolicyBinding = WithSpec<MutatingAdmissionPolicyBinding>;
 
@@ -32,9 +32,7 @@ export function policyBindingKind<T extends PolicyBinding>(
     unconditionalUpdate: false,
     ...withGeneration<T>(["spec"]),
     applyDefaults: ({ spec }) => defaultMatchResources(spec.matchResources),
-    validate,
-    validateUpdate: validate,
-    warnings: reservedNameWarnings,
+    ...withReservedNames(validate),
     columns: [
       nameColumn,
       text("PolicyName", "The name of the bound policy.", ({ spec }) => spec.policyName ?? ""),

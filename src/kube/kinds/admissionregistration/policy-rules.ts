@@ -7,6 +7,7 @@ import type {
   NamedRuleWithOperations,
 } from "#kube/kinds/types/admissionregistration-v1.d.ts";
 import { type FieldError, duplicate, invalid, notSupported, required } from "../field-error.ts";
+import type { KindDefinition } from "../kind.ts";
 import { validateLabelSelector } from "../label-selector.ts";
 import { pathSegmentErrors } from "../names.ts";
 import type { KubeObject } from "../object.ts";
@@ -117,14 +118,24 @@ function wildcardErrors(
   return [invalid(path, values, `if '*' is present, must not specify other ${noun}`)];
 }
 
-/**
- * The name suffix reserved for static admission manifests. While that feature gate is off, it only causes a warning.
- */
 const reservedSuffix = ".static.k8s.io";
+const reservedText = `names ending with "${reservedSuffix}" are reserved for static manifest-based configurations and cannot be managed via the API`;
 
-export function reservedNameWarnings({ metadata: { name = "" } }: KubeObject): string[] {
-  if (!name.endsWith(reservedSuffix)) return [];
-  return [
-    `metadata.name: names ending with "${reservedSuffix}" are reserved for static manifest-based configurations and cannot be managed via the API`,
-  ];
+/** Adds the rule about reserved names. A stored object may predate it, so an update only causes a warning. */
+export function withReservedNames<T extends KubeObject>(
+  validate: (object: T) => FieldError[],
+  warnings: (object: T) => string[] = () => [],
+): Pick<KindDefinition<T>, "validate" | "validateUpdate" | "warnings"> {
+  const isReserved = ({ metadata }: T): boolean => metadata.name?.endsWith(reservedSuffix) === true;
+  return {
+    validate: (object) => [
+      ...validate(object),
+      ...(isReserved(object) ? [invalid("metadata.name", object.metadata.name, reservedText)] : []),
+    ],
+    validateUpdate: validate,
+    warnings: (object) => [
+      ...(isReserved(object) ? [`metadata.name: ${reservedText}`] : []),
+      ...warnings(object),
+    ],
+  };
 }

@@ -10,7 +10,7 @@ import { ageColumn, integer, nameColumn } from "../columns.ts";
 import type { WithSpec } from "../object.ts";
 import { defineKind } from "../kind.ts";
 import { statusSubresource, withStatus } from "../strategy.ts";
-import { reservedNameWarnings } from "./policy-rules.ts";
+import { withReservedNames } from "./policy-rules.ts";
 
 const schemaName = "io.k8s.api.admissionregistration.v1.ValidatingAdmissionPolicy";
 
@@ -35,9 +35,7 @@ export const validatingAdmissionPolicy = defineKind<ValidatingPolicy>({
     }),
   },
   applyDefaults: ({ spec }) => defaultPolicySpec(spec),
-  validate: validatePolicy,
-  validateUpdate: validatePolicy,
-  warnings: reservedNameWarnings,
+  ...withReservedNames(validatePolicy),
   columns: [
     nameColumn,
     integer(

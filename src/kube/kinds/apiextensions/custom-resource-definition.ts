@@ -2,7 +2,7 @@
  * Defines CustomResourceDefinition (apiextensions.k8s.io/v1). The API server checks that its schemas are structural.
  */
 import type { CustomResourceDefinitionNames } from "#kube/kinds/types/apiextensions-v1.d.ts";
-import { createdAtColumn, nameColumn } from "../columns.ts";
+import { boolean, createdAtColumn, nameColumn, text, wide } from "../columns.ts";
 import { type FieldError, invalid, notSupported, required } from "../field-error.ts";
 import { goPrintedList } from "../go/go-print.ts";
 import { defineKind } from "../kind.ts";
@@ -21,7 +21,7 @@ interface CrdObject extends KubeObject {
     versions: { name: string; served: boolean; storage: boolean }[] | null;
     conversion?: { strategy: string; webhook?: { clientConfig?: { service?: { port?: number } } } };
   };
-  status?: { storedVersions?: string[] | null };
+  status?: { storedVersions?: string[] | null; conditions?: { type: string; status: string }[] | null };
 }
 
 export const customResourceDefinition = defineKind<CrdObject>({
@@ -69,8 +69,29 @@ export const customResourceDefinition = defineKind<CrdObject>({
     return [...validateCrd(object), ...errors];
   },
   subresources: { status: { ...statusSubresource(), hasTable: false } },
-  columns: [nameColumn, createdAtColumn],
+  columns: [
+    nameColumn,
+    text("Scope", "Cluster/Namespaced", ({ spec }) => spec.scope),
+    text("Versions", "Served versions", servedVersions),
+    createdAtColumn,
+    wide("Group", "API group", ({ spec }) => spec.group),
+    wide("Kind", "CustomResource kind", ({ spec }) => spec.names.kind),
+    wide("ShortNames", "Short names", ({ spec }) => (spec.names.shortNames ?? []).join(",")),
+    { ...boolean("Established", "Established status", isEstablished), priority: 1 },
+  ],
 });
+
+function servedVersions({ spec }: CrdObject): string {
+  const served = (spec.versions ?? []).filter((each) => each.served);
+  return served
+    .map(({ name, storage }) => (storage ? `${name}(storage)` : name))
+    .sort()
+    .join(",");
+}
+
+function isEstablished(crd: CrdObject): boolean {
+  return (crd.status?.conditions ?? []).some((each) => each.type === "Established" && each.status === "True");
+}
 
 function validateCrd({ metadata, spec }: CrdObject): FieldError[] {
   const errors: FieldError[] = [];

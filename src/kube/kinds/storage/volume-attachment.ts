@@ -78,9 +78,6 @@ function validateAttachment({ spec, status }: VolumeAttachment): FieldError[] {
   ];
 }
 
-/**
- * If an error message is too long, upstream reports the limit of the attachment metadata instead of the actual limit.
- */
 function statusErrors(status: VolumeAttachment["status"]): FieldError[] {
   const limit = 256 * 1024;
   return [
@@ -90,7 +87,7 @@ function statusErrors(status: VolumeAttachment["status"]): FieldError[] {
     ...(["attachError", "detachError"] as const).flatMap((field) => {
       const { message = "", errorCode = 0 } = status?.[field] ?? {};
       return [
-        ...(byteLength(message) > 1024 ? [tooLong(`status.${field}.message`, limit)] : []),
+        ...(byteLength(message) > 1024 ? [tooLong(`status.${field}.message`, 1024)] : []),
         ...(errorCode < 0
           ? [invalid(`status.${field}.errorCode`, errorCode, "must be between 0 and 2147483647, inclusive")]
           : []),
