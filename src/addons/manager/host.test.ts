@@ -288,7 +288,28 @@ test("metrics.k8s.io serves node and pod metrics only while the add-on is enable
   const service = await client.get<KubeObject>(apiServices, undefined, "v1beta1.metrics.k8s.io");
   assert.match(JSON.stringify(service["status"]), /"reason":"Local"/);
 
+  const groupPath = "/apis/metrics.k8s.io";
+  const versions = async () =>
+    ((await client.getPath(groupPath)) as { versions: { version: string }[] }).versions.map(
+      (each) => each.version,
+    );
+  assert.deepEqual(await versions(), ["v1", "v1beta1"]);
+  for (const path of ["nodes", "pods", "namespaces/default/pods/web"]) {
+    const [stable, beta] = await Promise.all(
+      ["v1", "v1beta1"].map(async (version) =>
+        JSON.stringify(await client.getPath(`${groupPath}/${version}/${path}`)),
+      ),
+    );
+    assert.equal(stable, beta?.replaceAll("metrics.k8s.io/v1beta1", "metrics.k8s.io/v1"));
+  }
+  // kubectl top must keep using a metrics-server that has taken over v1beta1.
+  const takenOver = { spec: { service: { namespace: "kube-system", name: "metrics-server" } } };
+  await client.patch(apiServices, undefined, "v1beta1.metrics.k8s.io", "merge", takenOver);
+  assert.deepEqual(await versions(), ["v1beta1", "v1"]);
+
   await addons.switch({ enable: [], disable: ["metrics"] });
+  await assert.rejects(client.getPath(`${groupPath}/v1`));
+  await assert.rejects(client.get(apiServices, undefined, "v1.metrics.k8s.io"), /not found/);
   await assert.rejects(client.getPath(metricsPath));
   await assert.rejects(client.get(apiServices, undefined, "v1beta1.metrics.k8s.io"), /not found/);
   assert.equal(api.registry.find("metrics.k8s.io", "v1beta1", "nodes"), undefined);

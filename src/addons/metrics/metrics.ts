@@ -1,13 +1,16 @@
-/** Defines the `metrics` add-on, which serves metrics.k8s.io/v1beta1 for `kubectl top` and autoscaling. */
+/** Defines the `metrics` add-on, which serves metrics.k8s.io for `kubectl top` and autoscaling. */
 import type { AddonServer } from "#addons/manager/addon.ts";
+
+/** The versions differ only in their name. The autoscaler and kubectl before 1.37 use v1beta1. */
+const versions = ["v1beta1", "v1"];
 
 export const metricsAddon: AddonServer = {
   objects: [
-    {
+    ...versions.map((version) => ({
       apiVersion: "apiregistration.k8s.io/v1",
       kind: "APIService",
-      metadata: { name: "v1beta1.metrics.k8s.io" },
-      spec: { group: "metrics.k8s.io", version: "v1beta1", groupPriorityMinimum: 100, versionPriority: 100 },
+      metadata: { name: `${version}.metrics.k8s.io` },
+      spec: { group: "metrics.k8s.io", version, groupPriorityMinimum: 100, versionPriority: 100 },
       status: {
         conditions: [
           {
@@ -18,7 +21,7 @@ export const metricsAddon: AddonServer = {
           },
         ],
       },
-    },
+    })),
     {
       apiVersion: "rbac.authorization.k8s.io/v1",
       kind: "ClusterRole",
@@ -42,10 +45,20 @@ export const metricsAddon: AddonServer = {
       import("#kube/kinds/metrics/pod-metrics.ts"),
     ]);
     const scraper = new Scraper(context);
-    const remove = context.addResources([
-      { kind: nodes.nodeMetrics, schema: nodes.nodeMetricsSchema, list: () => scraper.nodeMetrics() },
-      { kind: pods.podMetrics, schema: pods.podMetricsSchema, list: (each) => scraper.podMetrics(each) },
-    ]);
+    const remove = context.addResources(
+      versions.flatMap((version) => [
+        {
+          kind: { ...nodes.nodeMetrics, version },
+          schema: nodes.nodeMetricsSchema,
+          list: () => scraper.nodeMetrics(),
+        },
+        {
+          kind: { ...pods.podMetrics, version },
+          schema: pods.podMetricsSchema,
+          list: (each: string) => scraper.podMetrics(each),
+        },
+      ]),
+    );
     return {
       async close() {
         remove();

@@ -40,7 +40,11 @@ export function withRemoteGroups(
     const served = groups.getOrInsert(group, { group, priority: groupPriority, versions: [] });
     const entry = { version, priority, resources: [], remote: toVersionDiscovery(resources, group, version) };
     served.priority = Math.max(served.priority, groupPriority);
-    served.versions = [...served.versions.filter((each) => each.version !== version), entry];
+    // Clients use the first version that they know, so an add-on's other versions must not precede the remote one.
+    const others = served.versions
+      .filter((each) => each.version !== version)
+      .map((each) => (each.resources[0]?.extension === undefined ? each : { ...each, priority: 0 }));
+    served.versions = [...others, entry];
   }
   return inDiscoveryOrder([...groups.values()]);
 }
