@@ -98,6 +98,8 @@ async function pageOf(
   stored: StoredResource,
   candidates: readonly Entry[],
   revision: number,
+  /** The number of further objects that were not read. It must be 0 with a selector. */
+  unread = 0,
 ): Promise<ListPage> {
   const isUnfiltered = selectsEverything(options);
   // Selectors apply to the served version, so all candidates must be converted. Without a selector, only the page is.
@@ -114,7 +116,7 @@ async function pageOf(
       hasMore && last !== undefined
         ? encodeContinue(revision, startAfter(stored, namespace, last))
         : undefined,
-    remainingItemCount: hasMore && isUnfiltered ? all.length - entries.length : undefined,
+    remainingItemCount: hasMore && isUnfiltered ? all.length + unread - entries.length : undefined,
   };
 }
 
@@ -145,9 +147,12 @@ async function exactPage(
     singleKey === undefined
       ? { key: startKey === "" ? prefix : startKey, end: `${prefix.slice(0, -1)}0`, revision }
       : { key: singleKey, end: `${singleKey}\0`, revision };
-  const result = await readHistory(core, range);
+  // One more than a page shows whether the list continues.
+  const limit =
+    selectsEverything(options) && options.limit > 0 && options.limit < 2 ** 31 ? options.limit + 1 : 0;
+  const result = await readHistory(core, { ...range, limit });
   const all = result.kvs.map((kv) => Entry.fromKeyValue(stored.codec, stored.keyPrefix, kv));
-  return pageOf(core, request, options, stored, all, revision);
+  return pageOf(core, request, options, stored, all, revision, result.count - all.length);
 }
 
 function readHistory(core: ApiCore, range: RangeRequest): Promise<RangeResult> {
