@@ -72,6 +72,12 @@ export class EncryptedBackend implements Backend {
     );
   }
 
+  async hasOutdatedEncryption(key: string): Promise<boolean> {
+    if (!this.#transformer.covers(key)) return false;
+    const [kv] = (await this.#inner.range({ key, serializable: true })).kvs;
+    return kv !== undefined && this.#transformer.isOutdated(key, kv.value);
+  }
+
   readonly readRevision: Backend["readRevision"] = () => this.#inner.readRevision();
   readonly compact: Backend["compact"] = (revision) => this.#inner.compact(revision);
   readonly status: Backend["status"] = () => this.#inner.status();

@@ -107,7 +107,7 @@ export class ObjectStore {
   /**
    * Updates or deletes an object. `decide` receives the current state (undefined if the object is missing and
    * `mayCreate` is set) and returns the write. It is called again after a conflict, and also if it threw on a stale
-   * state. A put that changes nothing is skipped.
+   * state. A put that changes nothing is skipped, unless the stored version or encryption key is outdated.
    */
   async update(
     location: ObjectLocation,
@@ -170,7 +170,9 @@ export class ObjectStore {
       decision.type === "put" &&
       current !== undefined &&
       (current.codec !== codec || current.mayEqual(value)) &&
-      sameObject(current, decision.object)
+      sameObject(current, decision.object) &&
+      !current.hasOutdatedVersion &&
+      !(await this.#backend.hasOutdatedEncryption?.(key))
     ) {
       if (isFresh || control.dryRun === true) return { entry: current, deleted: false, revision };
       const newest = await this.readNewest(location);

@@ -193,6 +193,8 @@ export interface Backend {
   status(): Promise<BackendStatus>;
   /** Calls back immediately and after every change. Returns the unsubscribe function. */
   onLeadership(callback: (leadership: Leadership) => void): () => void;
+  /** Only an encrypting backend has this. Reports whether writing the key's value again would use another encryption key. */
+  hasOutdatedEncryption?(key: string): Promise<boolean>;
   readonly leases: Leases;
   close(): Promise<void>;
 }

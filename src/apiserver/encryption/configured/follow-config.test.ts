@@ -30,6 +30,21 @@ test("a running node migrates from the cluster-managed key through each cipher a
   assert.deepEqual([await cluster.providerOf("a"), await n1.read("a")], [clusterProvider, "of a"]);
 });
 
+test("an empty patch, as a storage version migration sends it, writes only if the key is outdated", async (t) => {
+  const cluster = new TestCluster(t);
+  const write = (...keys: string[]) =>
+    cluster.write("config.yaml", configText(["secrets", withKeys("aesgcm", ...keys)]));
+  const n1 = await cluster.start("n1", { configPath: write("old") });
+  const created = (await n1.create("a")).body;
+  const patch = async () => (await n1.send("PATCH", "/api/v1/namespaces/default/secrets/a", {})).body;
+  assert.deepEqual(await patch(), created);
+  write("new", "old");
+  await n1.reloader.reloadNow();
+  const rewritten = await patch();
+  assert.deepEqual([await cluster.providerOf("a"), await n1.read("a")], ["aesgcm:new", "of a"]);
+  assert.deepEqual(await patch(), rewritten);
+});
+
 test("a reload is rejected if the file is invalid or omits a key that is still in use", async (t) => {
   const cluster = new TestCluster(t);
   const configPath = cluster.write("config.yaml", configText(["secrets", withKeys("aesgcm", "old")]));

@@ -58,6 +58,11 @@ export class ObjectCodec {
     return this.#others.find((each) => each.apiVersion === apiVersion) ?? this;
   }
 
+  /** Reports whether a value is stored in this codec's version. */
+  hasVersionOf(value: Uint8Array): boolean {
+    return this.#hasStoredHead(Buffer.from(value.buffer, value.byteOffset, value.byteLength));
+  }
+
   #hasStoredHead(bytes: Buffer): boolean {
     const start = this.#storedHead.length;
     return (
@@ -141,6 +146,9 @@ function endOfUid(bytes: Buffer): number {
   return 0;
 }
 
+/** Few entries are in this set, so it needs less memory than a field. */
+const inOtherVersion = new WeakSet<Entry>();
+
 export class Entry {
   readonly key: string;
   readonly namespace: string;
@@ -169,12 +177,15 @@ export class Entry {
   static fromKeyValue(codec: ObjectCodec, keyPrefix: string, kv: KeyValue): Entry {
     if (kv.failure !== undefined) throw unreadableError(kv.key, kv.failure);
     const storedCodec = codec.of(kv.value);
-    return new Entry(
-      storedCodec,
-      parseKey(kv.key, keyPrefix),
-      storedCodec.item(kv.value, kv.modRevision),
-      kv.modRevision,
-    );
+    const item = storedCodec.item(kv.value, kv.modRevision);
+    const entry = new Entry(storedCodec, parseKey(kv.key, keyPrefix), item, kv.modRevision);
+    if (!codec.hasVersionOf(kv.value)) inOtherVersion.add(entry);
+    return entry;
+  }
+
+  /** True if the object is not stored in the storage version. `item` does not show that without a conversion webhook. */
+  get hasOutdatedVersion(): boolean {
+    return inOtherVersion.has(this);
   }
 
   /** Returns the same object with a later resourceVersion, for a DELETED event. */
