@@ -226,6 +226,12 @@ export const controllerRules: Readonly<Record<string, readonly string[]>> = {
     "update | core | pods/finalizers",
     events,
   ],
+  "storage-version-migrator-controller": [
+    "list,patch | * | *",
+    "get | apiextensions.k8s.io | customresourcedefinitions",
+    "patch | apiextensions.k8s.io | customresourcedefinitions/status",
+    "update | storagemigration.k8s.io | storageversionmigrations/status",
+  ],
   "ttl-after-finished-controller": ["delete,get,list,watch | batch | jobs", events],
   "ttl-controller": ["list,patch,update,watch | core | nodes", events],
   "validatingadmissionpolicy-status-controller": [

@@ -50,7 +50,7 @@ export interface Resource {
   decode: ((value: Record<string, unknown>) => Decoded) | undefined;
   /**
    * Returns the allocations, such as a Service's addresses, to reserve in the object's transaction. Releases them if
-   * `object` is undefined.
+   * `object` is undefined. For a custom resource, it returns only a condition.
    */
   companions:
     | ((object: KubeObject | undefined, old: KubeObject | undefined, dryRun?: boolean) => Companions)

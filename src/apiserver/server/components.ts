@@ -104,7 +104,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
   const remotes = new RemoteServices(registry);
   const remoteCaller = new RemoteCaller(registry, options.frontProxy, balancer);
   const aggregator = new Aggregator(remoteCaller);
-  const customResources = new CrdController({ registry, handler, webhooks, clock, random, logger });
+  const customResources = new CrdController({ registry, hub, handler, webhooks, clock, random, logger });
   const agents = new AgentProxy(options.agentDialer);
   const special = specialEndpoints({ tokens, authenticator, rbac, agents });
   return {

@@ -46,6 +46,7 @@ const others: Readonly<Record<string, Json>> = {
     },
   },
   daemonsets: workload,
+  storageversionmigrations: { spec: { resource: { resource: "secrets" } } },
   events: { involvedObject: pod },
   "events.k8s.io/v1 events": {
     regarding: pod,

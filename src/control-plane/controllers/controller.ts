@@ -27,6 +27,8 @@ export interface View {
 export type Action =
   | { type: "get"; resource: Resource; namespace: string | undefined; name: string; subresource?: string }
   | { type: "list"; resource: Resource; namespace: string | undefined; labelSelector?: string }
+  /** Reads one page of a resource in all namespaces, and returns a `NamesPage`. */
+  | { type: "listNames"; resource: Resource; limit: number; continue: string }
   /** Reads a raw API path, and returns the response body. */
   | { type: "getPath"; path: string; query: Readonly<Record<string, string>> }
   | { type: "create"; resource: Resource; object: KubeObject }
@@ -40,6 +42,7 @@ export type Action =
       patchType: "merge" | "strategic" | "json" | "apply";
       patch: unknown;
       subresource?: string;
+      fieldManager?: string;
     }
   | {
       type: "delete";
@@ -73,6 +76,15 @@ export type Action =
   | { type: "probePorts"; targets: readonly PortTarget[] }
   | { type: "event"; object: KubeObject; eventType: "Normal" | "Warning"; reason: string; message: string }
   | { type: "requeueAfter"; delayMs: number; isRetry?: true };
+
+export interface NamesPage {
+  objects: { namespace: string | undefined; name: string }[];
+  resourceVersion: string;
+  /** The token of the next page, if there is one. */
+  next: string | undefined;
+  /** The number of objects on later pages, or 0 if the server does not report it. */
+  remaining: number;
+}
 
 export interface PortTarget {
   address: string;
@@ -234,6 +246,11 @@ export function* list<T extends KubeObject>(
     namespace,
     ...(labelSelector === undefined ? {} : { labelSelector }),
   }) as T[];
+}
+
+/** The token of the first page is empty. */
+export function* listNames(resource: Resource, limit: number, token: string): Plan<NamesPage> {
+  return (yield { type: "listNames", resource, limit, continue: token }) as NamesPage;
 }
 
 export function* create<T extends KubeObject>(resource: Resource<T>, object: Unsaved<T>): Plan<T> {

@@ -45,6 +45,7 @@ import { serviceCidrController } from "#control-plane/controllers/services/servi
 import { serviceAccountTokenController } from "#control-plane/controllers/access/service-account-token.ts";
 import { serviceAccountController } from "#control-plane/controllers/access/service-account.ts";
 import { statefulSetController } from "#control-plane/controllers/workloads/stateful-set.ts";
+import { storageMigrationController } from "#control-plane/controllers/storage-migration.ts";
 import { taintEvictionController } from "#control-plane/controllers/nodes/taint-eviction.ts";
 import { ttlAfterFinishedController } from "#control-plane/controllers/workloads/ttl-after-finished.ts";
 import { validatingPolicyStatusController } from "#control-plane/controllers/access/validating-policy-status.ts";
@@ -122,6 +123,7 @@ export function controllersFor(
     bootstrapSignerController,
     validatingPolicyStatusController,
     flowSchemaController,
+    storageMigrationController(),
     serviceAllocationController({
       serviceCidr: options.serviceCidr,
       nodePorts: options.nodePorts ?? { first: 30000, last: 32767 },

@@ -7,10 +7,11 @@ import { createEventRecorder, targetOf } from "#kube/client/event-recorder.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { queryString, resourcePath } from "#kube/client/paths.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import type { Action, Controller, Discovery } from "#control-plane/controllers/controller.ts";
+import type { Action, Controller, Discovery, NamesPage } from "#control-plane/controllers/controller.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ExpressionWarning } from "#kube/kinds/types/admissionregistration-v1.d.ts";
+import type { ListMeta } from "#kube/kinds/types/meta-v1.d.ts";
 import type { CertificateSigner, ManagerOptions } from "./options.ts";
 import type { SharedView } from "./shared-view.ts";
 
@@ -68,6 +69,8 @@ export class Executor {
         });
         return response.items;
       }
+      case "listNames":
+        return await this.#listNames(action);
       case "create":
         return this.#applyToView(action, await client.create(action.resource, action.object, write));
       case "update":
@@ -83,6 +86,7 @@ export class Executor {
           action,
           await client.patch(action.resource, action.namespace, action.name, action.patchType, action.patch, {
             ...write,
+            ...(action.fieldManager === undefined ? {} : { fieldManager: action.fieldManager }),
             ...(action.subresource === undefined ? {} : { subresource: action.subresource }),
           }),
         );
@@ -128,6 +132,19 @@ export class Executor {
       default:
         return action satisfies never;
     }
+  }
+
+  async #listNames({ resource, limit, continue: token }: Action & { type: "listNames" }): Promise<NamesPage> {
+    const { metadata, items } = (await this.#options.client.getPath(resourcePath(resource, undefined), {
+      query: queryString({ limit: String(limit), ...(token === "" ? {} : { continue: token }) }),
+      accept: "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json",
+    })) as { metadata: ListMeta; items: KubeObject[] | null };
+    return {
+      objects: (items ?? []).map(({ metadata: { namespace, name = "" } }) => ({ namespace, name })),
+      resourceVersion: metadata.resourceVersion ?? "",
+      next: metadata.continue || undefined,
+      remaining: Number(metadata.remainingItemCount ?? 0),
+    };
   }
 
   #signer(): CertificateSigner {

@@ -143,6 +143,27 @@ test("only the selected controllers run, and the cluster setting changes them wi
   await until(() => others().every(Boolean), "the other controllers");
 });
 
+test("the leader runs a storage version migration, and releases a CRD whose migration is gone", async (t) => {
+  const { api, lead } = start(t, "storage-version-migrator-controller");
+  const spec = { resource: { group: "", resource: "namespaces" } };
+  api.put("storageversionmigrations", { metadata: { name: "a" }, spec });
+  api.put("customresourcedefinitions", {
+    metadata: { name: "widgets.example.com", generation: 1 },
+    spec: {
+      group: "example.com",
+      scope: "Cluster",
+      names: { plural: "widgets", kind: "Widget" },
+      versions: [],
+    },
+    status: { conditions: [{ type: "StorageMigrating", status: "True" }] },
+  });
+  lead({ leading: true, term: 2 });
+  const has = (plural: string, name: string, text: RegExp) =>
+    text.test(JSON.stringify(api.get(plural, name)));
+  await until(() => has("storageversionmigrations", "a", /MigrationCompleted.*Succeeded/), "the migration");
+  await until(() => has("customresourcedefinitions", "widgets.example.com", /MigrationStopped/), "the CRD");
+});
+
 test("every switch stops a loop that exists", () => {
   const options = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.43.0.0/16", certificates: {}, trust: {} };
   const loops = controllersFor(options as ManagerOptions, 1).map(({ name }) => name);

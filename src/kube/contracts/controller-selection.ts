@@ -74,6 +74,7 @@ const switches: Readonly<Record<string, Switch>> = {
     loss: "a key rotation does not replace the tokens in Secrets",
   },
   "statefulset-controller": { alias: "statefulset" },
+  "storage-version-migrator-controller": {},
   "taint-eviction-controller": { loss: "the pods of a failed node are not evicted" },
   "token-cleaner-controller": { alias: "tokencleaner", loops: ["token-cleaner"] },
   "ttl-after-finished-controller": { alias: "ttl-after-finished" },

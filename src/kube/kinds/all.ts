@@ -60,6 +60,7 @@ import { serviceAccount } from "./core/service-account.ts";
 import { serviceCidr } from "./networking/service-cidr.ts";
 import { statefulSet } from "./apps/stateful-set.ts";
 import { storageClass } from "./storage/storage-class.ts";
+import { storageVersionMigration } from "./storagemigration/storage-version-migration.ts";
 import { skipExpressionCheck } from "./resource/device-fields.ts";
 import { mutatingAdmissionPolicy } from "./admissionregistration/mutating-admission-policy.ts";
 import { mutatingAdmissionPolicyBinding } from "./admissionregistration/mutating-admission-policy-binding.ts";
@@ -136,6 +137,7 @@ export const allKinds: readonly AnyKind[] = [
   resourceSlice,
   flowSchema,
   priorityLevelConfiguration,
+  storageVersionMigration,
 ];
 
 const byResource = new Map(allKinds.map((kind) => [`${kind.group}/${kind.version}/${kind.plural}`, kind]));

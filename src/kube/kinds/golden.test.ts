@@ -111,6 +111,6 @@ test("resources, verbs and subresources match the recorded discovery document", 
           );
         }
   // The recording is of 1.36.
-  const added = ["ClusterTrustBundle", "DeviceTaintRule", "PodCertificateRequest"];
+  const added = ["ClusterTrustBundle", "DeviceTaintRule", "PodCertificateRequest", "StorageVersionMigration"];
   assert.equal(allKinds.filter(({ kind }) => !added.includes(kind)).length, count);
 });

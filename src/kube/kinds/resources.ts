@@ -23,6 +23,7 @@ import type * as rbacV1 from "./types/rbac-v1.d.ts";
 import type * as resourceV1 from "./types/resource-v1.d.ts";
 import type * as schedulingV1 from "./types/scheduling-v1.d.ts";
 import type * as storageV1 from "./types/storage-v1.d.ts";
+import type * as storagemigrationV1 from "./types/storagemigration-v1.d.ts";
 
 export type Binding = coreV1.Binding;
 export const bindings: Resource<Binding> = { group: "", version: "v1", plural: "bindings", kind: "Binding", namespaced: true };
@@ -166,3 +167,5 @@ export type FlowSchema = Stored<flowcontrolV1.FlowSchema>;
 export const flowSchemas: Resource<FlowSchema> = { group: "flowcontrol.apiserver.k8s.io", version: "v1", plural: "flowschemas", kind: "FlowSchema", namespaced: false };
 export type PriorityLevelConfiguration = Stored<flowcontrolV1.PriorityLevelConfiguration>;
 export const priorityLevelConfigurations: Resource<PriorityLevelConfiguration> = { group: "flowcontrol.apiserver.k8s.io", version: "v1", plural: "prioritylevelconfigurations", kind: "PriorityLevelConfiguration", namespaced: false };
+export type StorageVersionMigration = Stored<storagemigrationV1.StorageVersionMigration>;
+export const storageVersionMigrations: Resource<StorageVersionMigration> = { group: "storagemigration.k8s.io", version: "v1", plural: "storageversionmigrations", kind: "StorageVersionMigration", namespaced: false };

@@ -35,6 +35,8 @@ export const knownDifferences: KnownDifferences = {
   "api/list/field-selectors/resource.k8s.io-ResourceSlice.json": /^spec\.pool\.name=p: /,
   "api/validation/resource.k8s.io/ResourceSlice/wrong-types-1.json":
     /requestPolicy\.default = 7: body\.(message|details\.causes\.0\.field)$/,
+  // 1.37 adds the last group, storagemigration.k8s.io.
+  "api/discovery/legacy/apis.json": /^\/apis\/?: body\.groups\.20$/,
   // The message quotes the Dangling condition, which in Trivet is written by a controller.
   "api/crud/flowcontrol.apiserver.k8s.io/FlowSchema/patch.json": /^change (kind|apiVersion): .*\.message$/,
   // Trivet removes the clean-up finalizer sooner if the CRD has no objects. 1.37 writes "precondition" in lower case.

@@ -11,7 +11,9 @@ const now = "<time>";
 
 test("APIServices, priority levels and FlowSchemas match upstream's", () => {
   const golden = JSON.parse(readRecording("facts/bootstrap-objects.json")) as Record<string, KubeObject[]>;
-  for (const { group, plural, objects } of [apiServices(allKinds, now), priorityLevels(), flowSchemas(now)]) {
+  // The recording is of 1.36, which does not serve this group.
+  const kinds = allKinds.filter(({ group }) => group !== "storagemigration.k8s.io");
+  for (const { group, plural, objects } of [apiServices(kinds, now), priorityLevels(), flowSchemas(now)]) {
     const shapeOf = (list: readonly KubeObject[]): unknown =>
       Object.fromEntries(
         list.map(({ metadata, spec, status }) => {

@@ -9,7 +9,7 @@ import { rbacObjects } from "./rbac.ts";
 /** The recording is of 1.36, which has no rules for these resources, and none of these roles and bindings. */
 const addedResources = /^(clustertrustbundles|devicetaintrules|podcertificaterequests)\b/;
 const addedRoles =
-  /:(cluster-trust-bundle-discovery|kube-apiserver-serving-clustertrustbundle-publisher|podcertificaterequestcleaner)$/;
+  /:(storage-version-migrator-controller|cluster-trust-bundle-discovery|kube-apiserver-serving-clustertrustbundle-publisher|podcertificaterequestcleaner)$/;
 
 test("default roles and bindings match upstream's", () => {
   const golden = JSON.parse(readRecording("facts/bootstrap-objects.json")) as Record<string, KubeObject[]>;

@@ -12,6 +12,7 @@ import { loopback } from "#apiserver/auth/loopback.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { RemoteConversion } from "#apiserver/registry/cache/converted-entries.ts";
 import type { ResourceCache } from "#apiserver/registry/cache/resource-cache.ts";
+import type { WatchHub } from "#apiserver/registry/cache/watch-hub.ts";
 import { equalJson } from "#lib/base/json.ts";
 import type { ResourceRegistry, StoredResource } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
@@ -22,6 +23,7 @@ import type { CustomResourceDefinition } from "#kube/crd/crd.ts";
 import { planCrdStatus, planDeletionStatus } from "#kube/crd/plan-status.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import { servedVersions } from "./served-versions.ts";
+import { storageGuard } from "./storage-guard.ts";
 import { WebhookConversion } from "./webhook-conversion.ts";
 import { newUid } from "#lib/base/uid.ts";
 
@@ -36,6 +38,7 @@ export class CrdController {
   readonly metrics = new Metrics();
   readonly #meter = loopMeter(this.metrics, queueName);
   readonly #registry: ResourceRegistry;
+  readonly #hub: WatchHub;
   readonly #handler: HttpHandler;
   readonly #webhooks: WebhookClient;
   readonly #clock: Clock;
@@ -56,6 +59,7 @@ export class CrdController {
 
   constructor(options: {
     registry: ResourceRegistry;
+    hub: WatchHub;
     /** Must not wait for startup, because this controller is part of startup. */
     handler: HttpHandler;
     webhooks: WebhookClient;
@@ -64,6 +68,7 @@ export class CrdController {
     logger: Logger;
   }) {
     this.#registry = options.registry;
+    this.#hub = options.hub;
     this.#handler = options.handler;
     this.#webhooks = options.webhooks;
     this.#clock = options.clock;
@@ -198,8 +203,10 @@ export class CrdController {
     const isTaken = existing !== undefined && (!existing.custom || existing.extension !== undefined);
     if (storage === undefined || isTaken) return;
     const { codec, resources } = servedVersions(crd, storage, this.#conversionOf(crd));
+    const guard = storageGuard(this.#hub, this.#crdStorage(), name, storage.name);
     const register = (): void => {
-      for (const { kind, options } of resources) this.#registry.add(kind, { ...options, codec });
+      for (const { kind, options } of resources)
+        this.#registry.add(kind, { ...options, codec }).companions = guard;
       const hasVersion = (version: string) => resources.some(({ kind }) => kind.version === version);
       for (const version of [...(previous?.spec.versions ?? []), ...versions])
         if (!hasVersion(version.name)) this.#registry.remove(group, version.name, names.plural);

@@ -24,6 +24,7 @@ export const groupPriorities: ReadonlyMap<string, number> = new Map([
   ["discovery.k8s.io", 16_200],
   ["resource.k8s.io", 16_200],
   ["flowcontrol.apiserver.k8s.io", 16_100],
+  ["storagemigration.k8s.io", 15_800],
 ]);
 
 /** The priorities of the APIServices of CRDs. */
