@@ -27,7 +27,7 @@ import { twoVariables } from "./library/two-variables.ts";
 import { urls } from "./library/urls.ts";
 
 /** A Kubernetes minor version: one less than the served version. */
-export const newExpressionsVersion = 35;
+export const newExpressionsVersion = 36;
 export const storedExpressionsVersion = Infinity;
 
 const librariesByVersion: readonly [level: number, ...libraries: (() => Library)[]][] = [

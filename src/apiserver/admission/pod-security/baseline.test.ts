@@ -20,3 +20,13 @@ test("the standards up to v1.18 check the seccomp annotations of the pod and its
   assert.deepEqual(details(19, unconfined), []);
   assert.deepEqual(details(18, { [pod]: "docker/default", [`${container}absent`]: "unconfined" }), []);
 });
+
+test("a sysctl is safe only from the version of the standards that added it", () => {
+  const sysctls = ["net.ipv4.tcp_notsent_lowat", "net.ipv4.tcp_slow_start_after_idle"].map((name) => ({
+    name,
+    value: "1",
+  }));
+  const pod = podViewOf({}, { containers: [], securityContext: { sysctls } });
+  const reasons = (minor: number) => baselineChecks.flatMap((check) => check.find(pod, minor)?.reason ?? []);
+  assert.deepEqual([reasons(36), reasons(37)], [["forbidden sysctls"], []]);
+});
