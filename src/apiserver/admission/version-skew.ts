@@ -9,6 +9,7 @@ import { CacheIndex } from "#apiserver/registry/cache/cache-index.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
 import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
+import { dropEmptyPodResources } from "./old-releases.ts";
 import { isNewPod } from "./pod-defaults.ts";
 import { findPodTemplate } from "./pod-template.ts";
 
@@ -19,6 +20,7 @@ export function versionSkew(registry: ResourceRegistry): AdmissionPlugin {
   );
   return {
     name: "VersionSkew",
+    admit: (request) => dropEmptyPodResources(registry, request),
     validate(request) {
       for (const field of skewedFieldsOf(request))
         if (nodeVersions.has(kubernetesMin))
