@@ -252,3 +252,11 @@ test("an init container that has failed for good does not run again after its sa
   const { createSandbox, starts } = plan(pod, viewOf([exited("migrate", 1)], [sandbox({ ready: false })]));
   assert.deepEqual({ createSandbox, starts }, { createSandbox: undefined, starts: [] });
 });
+
+test("init containers run first in a new sandbox, even if the old one's containers are still listed", () => {
+  const pod = podOf({ initContainers: [container("migrate")] });
+  const old = [exited("main", 255), exited("migrate", 0)];
+  const stopped = sandbox({ ready: false });
+  for (const sandboxes of [[stopped], [sandbox({ id: "s-1" }), stopped]])
+    assert.deepEqual(plan(pod, viewOf(old, sandboxes)).starts, ["init migrate 1"]);
+});
