@@ -182,8 +182,8 @@ export const defaultClusterRoles: readonly DefaultRole[] = [
       "update | core | pods/finalizers",
       "get,list,watch | resource.k8s.io | resourceslices",
       "create,delete | resource.k8s.io | resourceclaims",
-      "patch,update | resource.k8s.io | resourceclaims/binding",
       "get,list,watch | resource.k8s.io | devicetaintrules",
+      "patch,update | resource.k8s.io | resourceclaims/binding",
     ],
   },
   {

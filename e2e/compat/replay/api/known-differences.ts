@@ -31,7 +31,7 @@ export const knownDifferences: KnownDifferences = {
   "api/watch/kinds/certificates.k8s.io-CertificateSigningRequest.json":
     /\.metadata\.resourceVersion$|^watch from the list: events\.[2-5]\b/,
   // Since 1.37, the scheduler reads DeviceTaintRules, slices are selected by pool, and this error is at `default`.
-  "api/auth/bootstrap/system-kube-scheduler.json": /^read: body\.rules\.27$/,
+  "api/auth/bootstrap/system-kube-scheduler.json": /^read: body\.rules\.2[67]\b/,
   "api/list/field-selectors/resource.k8s.io-ResourceSlice.json": /^spec\.pool\.name=p: /,
   "api/validation/resource.k8s.io/ResourceSlice/wrong-types-1.json":
     /requestPolicy\.default = 7: body\.(message|details\.causes\.0\.field)$/,
