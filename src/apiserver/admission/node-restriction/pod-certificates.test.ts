@@ -92,19 +92,22 @@ test("each wrong fact in a node's request has its own error", async () => {
 test("a request that mixes the facts of several pods is admitted only if it describes one pod of the node", async () => {
   const anyRequest = fc.constantFrom(...requests);
   const fields = Object.keys(requests[0]!) as (keyof Facts)[];
-  const mixture = fc.tuple(anyRequest, anyRequest, fc.subarray(fields, { maxLength: 4 }));
-  const property = fc.asyncProperty(
-    fc.constantFrom("n1", "n2", "n3"),
-    mixture,
-    async (node, [base, donor, taken]) => {
-      const facts = { ...base, ...Object.fromEntries(taken.map((field) => [field, donor[field]])) };
-      const isOwn = requests
-        .slice(0, -1)
-        .some((each) => each.nodeName === node && fields.every((field) => each[field] === facts[field]));
-      assert.equal((await create(node, facts)) === "201", isOwn);
-    },
+  // A name with its own UID passes more checks than either alone.
+  const pairs = (["pod", "node", "serviceAccount"] as const).map(
+    (each) => [`${each}Name`, `${each}UID`] as const,
   );
-  await fc.assert(property, { numRuns: 400 });
+  const parts = fc.array(fc.oneof(fc.constantFrom(...pairs), fc.subarray(fields, { maxLength: 1 })), {
+    maxLength: 3,
+  });
+  const property = fc.asyncProperty(anyRequest, anyRequest, parts, async (base, donor, taken) => {
+    const facts = { ...base, ...Object.fromEntries(taken.flat().map((field) => [field, donor[field]])) };
+    const isReal = requests
+      .slice(0, -1)
+      .some((each) => fields.every((field) => each[field] === facts[field]));
+    for (const node of ["n1", "n2"])
+      assert.equal((await create(node, facts)) === "201", isReal && facts.nodeName === node);
+  });
+  await fc.assert(property, { numRuns: 300 });
 });
 
 test("no read by a node returns the request of another node", async () => {
