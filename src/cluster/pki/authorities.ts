@@ -98,5 +98,5 @@ export function succeeds(candidate: string, trusted: string, succession: readonl
   for (const cross of succession.map((each) => new X509Certificate(each)))
     if (cross.ca && cross.verify(publicKey)) ({ publicKey } = cross);
   const certificate = new X509Certificate(candidate);
-  return certificate.publicKey.equals(publicKey) && certificate.verify(publicKey);
+  return isSameKey(certificate.publicKey, publicKey) && certificate.verify(publicKey);
 }

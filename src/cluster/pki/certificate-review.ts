@@ -12,6 +12,7 @@ import type { HttpHandler } from "#lib/base/http.ts";
 import { requireUnrevoked } from "./node-credentials.ts";
 import { encode } from "#cluster/state/stored-json.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
+import { isSameKey } from "#lib/tls/same-key.ts";
 
 export const reviewPath = "certificates/review";
 export const reviewRequestSchema = v.object({ name: v.string(), certificate: v.string() });
@@ -34,7 +35,8 @@ export async function reviewCertificate(
 export async function verifyNodeByReview(api: HttpHandler, name: string, socket: TLSSocket): Promise<void> {
   const certificate = new X509Certificate(socket.getPeerCertificate().raw);
   // The local CLI uses the kubelet's own key, and must work without the API server.
-  if (socket.getX509Certificate()?.publicKey.equals(certificate.publicKey)) return;
+  const own = socket.getX509Certificate();
+  if (own !== undefined && isSameKey(own.publicKey, certificate.publicKey)) return;
   const { status, body } = await api({
     method: "POST",
     path: `/trivet/v1/${reviewPath}`,
