@@ -22,3 +22,17 @@ test("an edit of template and replicas excuses a pod that stays, and nothing els
     undefined,
   );
 });
+
+test("a Parallel StatefulSet is excused for deleting an unready pod, but not a ready one", () => {
+  const causeOf = (podManagementPolicy: string, ready: string): string | undefined => {
+    const steps = [{ podManagementPolicy }, { template: {} }].map((spec) => ({
+      actions: [{ patch: "StatefulSet/web", body: { spec } }],
+    }));
+    const before = [`+ Pod/web-0 status.conditions.Ready = {"status":"${ready}"}`];
+    const [runs, own] = [[[before, []]], [before, ['+ Pod/web-0 metadata.deletionTimestamp = "{time}"']]];
+    return documentedCause({ name: "update", nodes: [], steps }, compare(runs, own)!, runs, own);
+  };
+  assert.equal(causeOf("Parallel", "False"), "a Parallel StatefulSet replaces unavailable pods first");
+  assert.equal(causeOf("Parallel", "True"), undefined);
+  assert.equal(causeOf("OrderedReady", "False"), undefined);
+});

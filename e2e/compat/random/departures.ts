@@ -91,6 +91,48 @@ const rules: Record<string, (departure: Departure) => boolean> = {
     all(missing, /^- ControllerRevision\//) &&
     all(unexpected, /^\+ ControllerRevision\/\S+ metadata.ownerReferences /),
 
+  // Upstream's test binaries predate these two changes of 1.37.
+  "a Parallel StatefulSet replaces unavailable pods first": (departure) => {
+    const { own, history, lines, missing, unexpected } = departure;
+    if (!configures(departure, "podManagementPolicy", "Parallel")) return false;
+    const latest = (field: string): string | undefined =>
+      [...history, ...own]
+        .findLast((line) => line.startsWith("+ ") && line.includes(`${field} = `))
+        ?.split(" = ")[1];
+    const deletedIn = (side: readonly string[]): string[] =>
+      side.flatMap(
+        (line) => /^(?:removed|\+(?=.* metadata.deletionTimestamp )) (Pod\/\S+)/.exec(line)?.[1] ?? [],
+      );
+    const [replaced, spared] = [deletedIn(unexpected), deletedIn(missing)];
+    const isReady = (pod: string): boolean => {
+      const last = history.findLast(
+        (line) => line === `created ${pod}` || line.startsWith(`+ ${pod} status.conditions.Ready `),
+      );
+      return (
+        Boolean(last?.includes('"True"')) && !some(own, new RegExp(`^. ${pod} status.conditions.Ready `))
+      );
+    };
+    const pods = [...replaced, ...spared];
+    return (
+      pods.length > 0 &&
+      (!replaced.some(isReady) || Number(latest("spec.minReadySeconds")) > 0) &&
+      (spared.length === 0 || Number(latest("status.availableReplicas")) < Number(latest("spec.replicas"))) &&
+      lines.every(
+        (line) =>
+          pods.includes(line.split(" ")[1]!) || /^. StatefulSet\/\S+ status.\w*[rR]eplicas /.test(line),
+      )
+    );
+  },
+
+  "an update with OnDelete completes": (departure) =>
+    configures(departure, "updateStrategy.type", "OnDelete") &&
+    some(departure.unexpected, /^\+ StatefulSet\/\S+ status.currentRevision /) &&
+    all(departure.missing, /^. StatefulSet\/\S+ status.currentReplicas /) &&
+    all(
+      departure.unexpected,
+      /^. StatefulSet\/\S+ status.current(Revision|Replicas) |^- ControllerRevision\//,
+    ),
+
   "topology spread is retried when a pod starts to terminate": (departure) =>
     some(departure.own, /^\+ Pod\/\S+ metadata.deletionTimestamp /) &&
     isPlacedSooner(departure, "topology spread constraints"),
@@ -161,6 +203,13 @@ function isPlacedSooner({ history, lines, missing, unexpected }: Departure, reas
     (unexpected.includes(line) && /^\S+ (PersistentVolume(Claim)?|VolumeAttachment)\//.test(line));
   return (
     Boolean(rejection?.includes(reason)) && !some(missing, / spec.nodeName /) && lines.every(isConsequence)
+  );
+}
+
+/** Whether any action so far has given a field of a spec this value. */
+function configures({ earlier, actions }: Departure, field: string, value: string): boolean {
+  return [...earlier, ...actions].some((action) =>
+    ["create", "body"].some((part) => getPath(action, `${part}.spec.${field}`) === value),
   );
 }
 

@@ -5,6 +5,7 @@
 import { deeplySorted, isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { withoutNewerBehavior } from "../replay/controllers/known-differences.ts";
 import { getPath, sortedBy } from "../replay/json.ts";
 import { ignoredFields, removeKnownDifferences } from "./known-differences.ts";
 import { namespacePattern } from "./lockstep.ts";
@@ -96,24 +97,28 @@ function numbered(lines: string[]): string[] {
 }
 
 function describe(original: KubeObject, masks: Masks): Described {
-  const object = JSON.parse(masks.apply(JSON.stringify(original)), (key, value: unknown) => {
-    if (ignoredMembers.has(key)) return undefined;
-    // Binding keeps the generation of an earlier failure, and whether there was one depends on timing.
-    if (isObject(value) && value["type"] === "PodScheduled" && value["status"] === "True")
-      delete value["observedGeneration"];
-    if (key === "observedGeneration") return value === original.metadata.generation ? "current" : "stale";
-    // The scheduler may or may not see a pod before its ephemeral claim exists.
-    if (isObject(value) && String(value["message"]).includes("waiting for ephemeral volume")) return null;
-    if (key === "conditions" && Array.isArray(value)) return value.filter((condition) => condition !== null);
-    if (
-      key === "message" &&
-      !String(value).includes("waiting for ephemeral volume") &&
-      String(value).includes(" nodes are available: ")
-    )
-      return masks.firstRejections.getOrInsert(original.metadata.uid!, ownReasons(String(value)));
-    if (key === "nodePort" || key === "healthCheckNodePort") return "{port}";
-    return Array.isArray(value) && unorderedLists.has(key) ? sortedBy(value.map(deeplySorted)) : value;
-  }) as KubeObject;
+  const object = JSON.parse(
+    masks.apply(JSON.stringify(withoutNewerBehavior(original))),
+    (key, value: unknown) => {
+      if (ignoredMembers.has(key)) return undefined;
+      // Binding keeps the generation of an earlier failure, and whether there was one depends on timing.
+      if (isObject(value) && value["type"] === "PodScheduled" && value["status"] === "True")
+        delete value["observedGeneration"];
+      if (key === "observedGeneration") return value === original.metadata.generation ? "current" : "stale";
+      // The scheduler may or may not see a pod before its ephemeral claim exists.
+      if (isObject(value) && String(value["message"]).includes("waiting for ephemeral volume")) return null;
+      if (key === "conditions" && Array.isArray(value))
+        return value.filter((condition) => condition !== null);
+      if (
+        key === "message" &&
+        !String(value).includes("waiting for ephemeral volume") &&
+        String(value).includes(" nodes are available: ")
+      )
+        return masks.firstRejections.getOrInsert(original.metadata.uid!, ownReasons(String(value)));
+      if (key === "nodePort" || key === "healthCheckNodePort") return "{port}";
+      return Array.isArray(value) && unorderedLists.has(key) ? sortedBy(value.map(deeplySorted)) : value;
+    },
+  ) as KubeObject;
   removeKnownDifferences(object);
   const {
     kind,

@@ -1,6 +1,6 @@
 /** Normalizes responses for comparison, and describes where two responses differ. */
 import { isDeepStrictEqual } from "node:util";
-import { commonWarnings, distinctCauses, normalizeWording } from "./known-differences.ts";
+import { commonWarnings, distinctCauses, normalizeWording, withoutAddedFields } from "./known-differences.ts";
 import type { Json, Mutation } from "./mutations.ts";
 import type { ServerResponse } from "./server.ts";
 
@@ -12,7 +12,7 @@ export const backgroundWriters = new Map([
 
 /** Returns the response without the values that vary between servers or runs. */
 export function normalizeResponse({ status, warnings, body }: ServerResponse, sent: string): Json {
-  const masked = JSON.parse(JSON.stringify(body), (key, value: unknown) => {
+  const masked = JSON.parse(withoutAddedFields(sent, JSON.stringify(body)), (key, value: unknown) => {
     if (["uid", "resourceVersion", "creationTimestamp", "time"].includes(key)) return undefined;
     // A selfLink from the client is kept only in dry runs.
     if (key === "selfLink") return undefined;

@@ -37,6 +37,22 @@ export function normalizeWording(text: string): string {
   return rewordings.reduce((result, [pattern, as]) => result.replace(pattern, as), text);
 }
 
+/** By kind, the field that is set since 1.37, which no feature gate of 1.34 enables. */
+const addedFields = { HorizontalPodAutoscaler: "generation", CSIDriver: "preventPodSchedulingIfMissing" };
+
+/** Removes that field from JSON, YAML or a message that quotes JSON, if `subject` mentions its kind. */
+export function withoutAddedFields(subject: string, text: string): string {
+  let rest = text;
+  for (const [kind, name] of Object.entries(addedFields)) {
+    if (!subject.includes(kind)) continue;
+    const member = String.raw`(\\*"|)(?:f:)?${name}\1: ?(?:\d+|false|\{\})(?![.\w])`;
+    for (const pattern of [String.raw`,\s*${member}`, String.raw`${member},\s*`, String.raw`\n *${member}`])
+      rest = rest.replace(new RegExp(pattern, "g"), "");
+  }
+  // In protobuf, the generation is field 7 of the metadata.
+  return subject === "HorizontalPodAutoscaler" ? rest.replace(/\n +7: \d+$/gm, "") : rest;
+}
+
 /** Splits Warning headers, and drops the warnings that only one Kubernetes version has. */
 export function commonWarnings(headers: readonly string[]): string[] {
   return headers

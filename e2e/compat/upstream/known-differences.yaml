@@ -1,8 +1,6 @@
 # Accepted differences between Trivet and kube-apiserver. The patterns are explained in known-differences.ts.
 
 # Intended differences.
-- request: ^StatefulSet/full \w+ spec.updateStrategy.rollingUpdate.maxUnavailable =
-  reason: Trivet has this field, which upstream keeps behind a feature gate that is off.
 - request: ^Service/full update spec.ports\[2\] =
   reason: Upstream returns 500 for a client error.
 - request: ^DaemonSet/full update metadata.annotations.deprecated.daemonset.template.generation =
@@ -113,6 +111,8 @@
   reason: An empty driver, attacher or handler has one cause, and a VolumeAttachment's names are validated in updates too.
 - difference: ^HorizontalPodAutoscaler/\S+ \w+ (spec\.maxReplicas|spec removed)[^\n]*\nupstream. body\.(message|details)
   reason: The errors for a maxReplicas below 1 are reworded.
+- difference: ^HorizontalPodAutoscaler/\S+ create [^\n]*metadata\.generation = -1
+  reason: Since 1.37, an autoscaler starts with generation 1, whatever the request says.
 - text: (?<=must be 'NotRequired' when )pod\s
   reason: The error about a resize policy says whose restart policy it means.
 - difference: ^(NetworkPolicy/\S+ update|ReplicationController/\S+ \w+) metadata.generateName = "Bad_Name!"

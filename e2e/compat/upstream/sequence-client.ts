@@ -1,6 +1,6 @@
 /** Sends the steps of a request sequence to one server, and masks the nondeterministic parts of the responses. */
 import { parse } from "yaml";
-import { commonWarnings, distinctCauses, normalizeWording } from "./known-differences.ts";
+import { commonWarnings, distinctCauses, normalizeWording, withoutAddedFields } from "./known-differences.ts";
 import type { Json } from "./mutations.ts";
 import { connectionResetStatus } from "./server.ts";
 import type { Server } from "./server.ts";
@@ -28,6 +28,7 @@ export class SequenceClient {
   readonly #server: Server;
   readonly #namespace: string;
   readonly #apiVersion: string;
+  readonly #kind: string;
   readonly #resource: string;
   readonly #isNamespaced: boolean;
   readonly #isRewritten: boolean;
@@ -38,7 +39,7 @@ export class SequenceClient {
 
   constructor(
     server: Server,
-    { sample: { apiVersion }, resource, isNamespaced }: SequenceTarget,
+    { sample: { apiVersion, kind }, resource, isNamespaced }: SequenceTarget,
     namespace: string,
   ) {
     this.#server = server;
@@ -46,6 +47,7 @@ export class SequenceClient {
     this.#isNamespaced = isNamespaced;
     this.#isRewritten = rewrittenOnNoOp.has(resource);
     this.#apiVersion = apiVersion;
+    this.#kind = kind;
     this.#resource = `${isNamespaced ? `namespaces/${namespace}/` : ""}${resource}`;
   }
 
@@ -221,7 +223,7 @@ export class SequenceClient {
       if (value.length > 10) text = text.replaceAll(value, alias);
     }
     return (
-      normalizeWording(text)
+      normalizeWording(withoutAddedFields(this.#kind, text))
         .replaceAll(this.#namespace, "NAMESPACE")
         .replace(/20[23]\d-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) =>
           time.startsWith("2024-01-01") ? time : "TIME",

@@ -32,6 +32,9 @@ export interface StepResult {
   differences: string[];
 }
 
+/** Since 1.37, an autoscaler may have this minimum. */
+const zeroMinimum =
+  "spec.minReplicas | FieldValueInvalid | Invalid value: 0: must be greater than or equal to 1";
 const generatedSuffix = "abcde";
 const now = "2026-01-01T00:00:00Z";
 const context = {
@@ -214,7 +217,7 @@ function run(target: Target, body: Json, old: KubeObject | undefined, uid: strin
     }
     errors = creationErrors(object, kind);
   } else {
-    const before = copyOf(old);
+    const before = copyOf(kind.withNewDefaults?.(old) ?? old);
     for (const field of ["uid", "deletionTimestamp", "deletionGracePeriodSeconds"] as const)
       if (before.metadata[field] !== undefined)
         (object.metadata[field] as unknown) ??= before.metadata[field];
@@ -253,9 +256,14 @@ function compare(step: Step, target: Target, outcome: Outcome): string[] {
     const causes = (recorded["details"] as { causes?: Json[] } | undefined)?.causes ?? [];
     const actualCauses = (error.details?.causes ?? []).map(causeText);
     // Since 1.37, a default outside its range is reported at the default.
-    const expectedCauses = causes.map((each) =>
-      causeText(each).replace(/(?<=validRange\.)(min|max)(?= \|.*: default is (less|more) than )/, "default"),
-    );
+    const expectedCauses = causes
+      .map((each) =>
+        causeText(each).replace(
+          /(?<=validRange\.)(min|max)(?= \|.*: default is (less|more) than )/,
+          "default",
+        ),
+      )
+      .filter((each) => each !== zeroMinimum);
     return [
       ...expectedCauses.filter((each) => !actualCauses.includes(each)).map((each) => `missing ${each}`),
       ...actualCauses.filter((each) => !expectedCauses.includes(each)).map((each) => `extra   ${each}`),
@@ -266,7 +274,17 @@ function compare(step: Step, target: Target, outcome: Outcome): string[] {
   if (step.compare === "errors" || step.compare === "status" || "$only" in (recorded ?? {})) return [];
   // The recordings are of 1.36. Since 1.37, a CSINode has a status, which is empty.
   const added = target.kind.kind === "CSINode" ? { status: {} } : {};
-  return differences(prune({ ...recorded, ...added }), prune(outcome.object), "", target.kind);
+  const object = { ...recorded, ...added } as KubeObject;
+  const found = differences(
+    prune(target.kind.withNewDefaults?.(object) ?? object),
+    prune(outcome.object),
+    "",
+    target.kind,
+  );
+  // An autoscaler has had a generation since 1.37.
+  return found.filter(
+    (each) => target.kind.kind !== "HorizontalPodAutoscaler" || !each.startsWith("metadata.generation:"),
+  );
 }
 
 /** Formats a cause. Only the first line is kept, because the rest is a diff of the objects. */

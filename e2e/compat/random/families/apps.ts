@@ -113,7 +113,7 @@ export const replicaset: Family = (draw) => {
 };
 
 export const statefulset: Family = (draw) => {
-  // Upstream's feature gate defaults `maxUnavailable`, unlike Trivet, so a scenario sets the field always or never.
+  // Without its feature gate, upstream's test binaries drop `maxUnavailable`, so a scenario sets it always or never.
   const featureGate = draw.maybe(0.25, "MaxUnavailableStatefulSet");
   const updateStrategy = (): object =>
     draw.chance(0.2)

@@ -10,6 +10,8 @@ const csiNodeScenarios = [
     (name) => `crud/storage.k8s.io/CSINode/${name}`,
   ),
 ];
+const submittedGeneration = /^with creationTimestamp, generation, selfLink: body\.metadata\.generation$/;
+const zeroMinimum = /^min zero: body\.(message$|details\.causes\.)/;
 
 /** The fields in which Trivet is known to differ; see docs/reference/compatibility.md. The rest of these scenarios must match. */
 export const knownDifferences: KnownDifferences = {
@@ -25,6 +27,11 @@ export const knownDifferences: KnownDifferences = {
   // 1.37 adds ClusterTrustBundles and PodCertificateRequests, and two rules for them around the last rule of nodes.
   "api/discovery/legacy/certificates.k8s.io-v1.json": /^(resources|with slash): body\.resources\.[3-5]$/,
   "api/auth/bootstrap/system-node.json": /^read: body\.rules\.2[4-6]\b/,
+  // Since 1.37, an autoscaler starts with generation 1, and a minimum of zero is not an error of its own.
+  "api/crud/autoscaling-v1/HorizontalPodAutoscaler/names.json": submittedGeneration,
+  "api/crud/autoscaling-v2/HorizontalPodAutoscaler/names.json": submittedGeneration,
+  "api/validation/autoscaling-v1/HorizontalPodAutoscaler/special.json": zeroMinimum,
+  "api/validation/autoscaling-v2/HorizontalPodAutoscaler/special.json": zeroMinimum,
   // kube-apiserver stores a new version for a write that changes nothing.
   "api/apply/kinds/batch-Job.json": /: body\.metadata\.resourceVersion$/,
   "api/crud/certificates.k8s.io/CertificateSigningRequest/status.json": /: body\.metadata\.resourceVersion$/,

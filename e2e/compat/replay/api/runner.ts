@@ -4,6 +4,7 @@ import { covers, describeDifference, findDifferences, mapStrings, parsePath } fr
 import type { Difference, Path } from "../json.ts";
 import { runScenarios } from "../report.ts";
 import type { Failure, Report } from "../report.ts";
+import { isAddedField } from "./added-fields.ts";
 import { RawClient } from "./client.ts";
 import { ScenarioRun } from "./scenario-run.ts";
 import type { ApiScenario, Step, StepResponse } from "./scenario.ts";
@@ -48,6 +49,7 @@ function compare(scenario: ApiScenario, step: Step, response: StepResponse | und
   );
   return findDifferences(expected, actual)
     .filter((difference) => !isIgnored(difference.path) && !isRewordedColumn(difference))
+    .filter((difference) => !isAddedField(step.request.path, difference))
     .map((difference) => ({
       field: `${step.name}: ${difference.path.join(".")}`,
       message: `${step.name}: ${describeDifference(difference)}`,

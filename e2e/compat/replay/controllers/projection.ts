@@ -15,6 +15,7 @@ import type {
 import type { EndpointSlice } from "#kube/kinds/types/discovery-v1.d.ts";
 import { getPath, sortedBy } from "../json.ts";
 import { scenarioTaint } from "./fake-node.ts";
+import { withoutNewerBehavior } from "./known-differences.ts";
 import { withoutForeignNodes } from "./normalizer.ts";
 
 export type Status = JsonObject & {
@@ -66,7 +67,8 @@ const specFields: Readonly<Record<string, string[]>> = {
 };
 
 /** Absent fields are undefined in the result. `ownNodes` is the number of nodes that the scenario has. */
-export function project(object: KubeObject, ownNodes: number): object {
+export function project(original: KubeObject, ownNodes: number): object {
+  const object = withoutNewerBehavior(original);
   if (object.kind === "Event") {
     const { type, reason, involvedObject, message = "" } = object as Event;
     return { type, reason, kind: involvedObject.kind, message: withoutForeignNodes(message, ownNodes) };
