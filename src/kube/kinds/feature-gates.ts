@@ -25,7 +25,6 @@ const gatedFields = {
   ImageVolumeWithDigest: ["volumeStatus"],
   InPlacePodVerticalScalingSchedulerPreemption: ["podPreemptionPolicy"],
   VolumeBindMountOptions: ["bindMountOptions"],
-  VolumeLimitScaling: ["preventPodSchedulingIfMissing"],
   WorkloadWithJob: ["scheduling"],
 } as const;
 

@@ -150,6 +150,11 @@ export interface KindDefinition<T extends KubeObject = KubeObject> {
     forbiddenReason?(name: string): string | undefined;
   };
   applyDefaults?(object: T): void;
+  /**
+   * Returns a stored object with the defaults that earlier releases did not set. An update of the main resource starts
+   * from it, so that such a default neither raises the generation nor becomes the writer's field.
+   */
+  withNewDefaults?(stored: T): T;
   /** Drops fields whose feature gate is off. Runs after managed fields are updated, and before the strategy. */
   dropDisabledFields?(object: T): void;
   prepareCreate?(object: T, context: StrategyContext): void;

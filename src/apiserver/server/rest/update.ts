@@ -157,7 +157,8 @@ async function updateStored(
     core.store.update(location, control, async (current) => {
       request.warnings.length = warningsBefore;
       if (current === undefined) throw new Error("unreachable: an update without a current state");
-      const live = await liveObject(resource, current);
+      const stored = await liveObject(resource, current);
+      const live = (info.subresource === "" ? resource.kind.withNewDefaults?.(stored) : undefined) ?? stored;
       checkUid(request, source.uid, live, options.dryRun);
       const object = await source.produce(live);
       const decision = await decideUpdate(core, request, options, live, object, source);

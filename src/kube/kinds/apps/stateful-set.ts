@@ -49,8 +49,10 @@ export const statefulSet = defineKind<StatefulSetObject>({
       strategy.type = "RollingUpdate";
       strategy.rollingUpdate ??= {};
     }
-    if (strategy.type === "RollingUpdate" && strategy.rollingUpdate !== undefined)
+    if (strategy.type === "RollingUpdate" && strategy.rollingUpdate !== undefined) {
       strategy.rollingUpdate.partition ??= 0;
+      strategy.rollingUpdate.maxUnavailable ??= 1;
+    }
     const retention = (spec.persistentVolumeClaimRetentionPolicy ??= {});
     retention.whenDeleted ||= "Retain";
     retention.whenScaled ||= "Retain";
@@ -64,6 +66,12 @@ export const statefulSet = defineKind<StatefulSetObject>({
       claim.spec.volumeMode ??= "Filesystem";
       Object.assign(claim, { status: { ...claim.status, phase: claim.status?.phase || "Pending" } });
     }
+  },
+  withNewDefaults(stored) {
+    const { type, rollingUpdate } = stored.spec.updateStrategy ?? {};
+    if (type !== "RollingUpdate" || rollingUpdate === undefined) return stored;
+    const updateStrategy = { type, rollingUpdate: { maxUnavailable: 1, ...rollingUpdate } };
+    return { ...stored, spec: { ...stored.spec, updateStrategy } };
   },
   validate: ({ spec }) => validateStatefulSetSpec(spec, { immutableFields: true, pod: true }),
   validateUpdate(object, old) {

@@ -2,7 +2,6 @@
 import type { CSIDriver } from "#kube/kinds/types/storage-v1.d.ts";
 import { ageColumn, boolean, fieldOf, nameColumn, text } from "../columns.ts";
 import { deepEqual } from "../equality.ts";
-import { dropGated } from "../feature-gates.ts";
 import { type FieldError, duplicate, invalid, notSupported } from "../field-error.ts";
 import { defineKind } from "../kind.ts";
 import { bumpGenerationIfChanged } from "../strategy.ts";
@@ -28,9 +27,13 @@ export const csiDriver = defineKind<CSIDriver>({
     spec.fsGroupPolicy ??= "ReadWriteOnceWithFSType";
     spec.requiresRepublish ??= false;
     spec.seLinuxMount ??= false;
+    spec.preventPodSchedulingIfMissing ??= false;
     if ((spec.volumeLifecycleModes ?? []).length === 0) spec.volumeLifecycleModes = ["Persistent"];
   },
-  dropDisabledFields: ({ spec }) => dropGated("VolumeLimitScaling", spec),
+  withNewDefaults: (stored) => ({
+    ...stored,
+    spec: { preventPodSchedulingIfMissing: false, ...stored.spec },
+  }),
   validate: validateDriver,
   validateUpdate(object, old) {
     const errors: FieldError[] = [];
