@@ -46,6 +46,65 @@ test("a write through v1 keeps the Object metrics of v2", async () => {
   assert.deepEqual((await send("GET", `${v2}/objects`)).body.spec.metrics, metrics);
 });
 
+test("a minimum of zero needs an Object or External metric, in both versions", async () => {
+  const post = async (minReplicas: number, annotations = {}, path = v1) =>
+    (
+      await send("POST", path, {
+        metadata: { generateName: "a", annotations },
+        spec: { ...spec, minReplicas },
+      })
+    ).body;
+  for (const path of [v1, v2]) {
+    assert.match((await post(0, {}, path)).message, /invalid: spec.metrics: Forbidden: must specify [^,]*$/);
+    assert.match((await post(-1, {}, path)).message, /-1: must be greater than or equal to 0$/);
+  }
+  const metrics = JSON.stringify([{ type: "External", external: { metricName: "q", targetValue: "1" } }]);
+  const { metadata } = await post(0, { "autoscaling.alpha.kubernetes.io/metrics": metrics });
+  assert.equal((await send("GET", `${v2}/${metadata.name}`)).body.spec.minReplicas, 0);
+});
+
+test("the generation counts changes of the spec, including those in annotations", async () => {
+  const written = async (method: string, path: string, body: object): Promise<number> =>
+    (await send(method, path, body)).body.metadata.generation;
+  const behavior = { "autoscaling.alpha.kubernetes.io/behavior": '{"ScaleUp":{"SelectPolicy":"Min"}}' };
+  const generations = [
+    await written("POST", v2, { metadata: { name: "g", generation: 7 }, spec }),
+    await written("PATCH", `${v1}/g`, { metadata: { labels: { a: "b" }, annotations: { a: "b" } } }),
+    await written("PATCH", `${v2}/g`, { spec: { maxReplicas: 3 } }),
+    await written("PATCH", `${v1}/g`, { metadata: { annotations: behavior } }),
+    await written("PUT", `${v1}/g`, (await send("GET", `${v1}/g`)).body),
+  ];
+  assert.deepEqual(generations, [1, 1, 2, 3, 3]);
+});
+
+test("the observed generation of a condition is validated and kept in both versions", async () => {
+  const { name } = (await create("metrics", [])).body.metadata;
+  const conditions = (observedGeneration: number) => [
+    { type: "AbleToScale", status: "True", observedGeneration },
+  ];
+  const annotation = "autoscaling.alpha.kubernetes.io/conditions";
+  for (const [path, patch] of [
+    [v2, { status: { conditions: conditions(-1), currentReplicas: -1 } }],
+    [
+      v1,
+      {
+        metadata: { annotations: { [annotation]: JSON.stringify(conditions(-1)) } },
+        status: { currentReplicas: -1 },
+      },
+    ],
+  ] as const)
+    assert.match(
+      (await send("PATCH", `${path}/${name}/status`, patch)).body.message,
+      /\[status.conditions\[0\].observedGeneration: Invalid value: -1: .*, status.currentReplicas: /,
+    );
+  await send("PATCH", `${v2}/${name}/status`, {
+    status: { conditions: conditions(5), observedGeneration: 0 },
+  });
+  const { metadata, status } = (await send("GET", `${v1}/${name}`)).body;
+  assert.partialDeepStrictEqual(JSON.parse(metadata.annotations[annotation]), conditions(5));
+  assert.equal(status.observedGeneration, 0);
+});
+
 test("a status field that an annotation restores keeps its manager", async () => {
   const { name } = (await create("metrics", [])).body.metadata;
   const status = { currentReplicas: 1, desiredReplicas: 1, currentCPUUtilizationPercentage: 40 };

@@ -15,7 +15,7 @@ export class AutoscalingFixture {
   selector: string = "app=web";
   /** Defaults to `replicas`. */
   statusReplicas: number | undefined;
-  readonly #controller = horizontalAutoscalerController();
+  #controller = horizontalAutoscalerController();
 
   /** By default, the target is 50% of the requested CPU. */
   constructor(replicas: number, spec: object = {}, metadata: object = {}) {
@@ -79,6 +79,22 @@ export class AutoscalingFixture {
   sync(afterSeconds: number = 0): string {
     this.world.nowMs += afterSeconds * 1000;
     return this.world.runOnce(this.#controller, "default/web").join("\n");
+  }
+
+  /** Loses what the controller keeps in memory. */
+  changeLeader(): void {
+    this.#controller = horizontalAutoscalerController();
+  }
+
+  /** Scales the Deployment as a user would. */
+  scale(replicas: number): void {
+    const deployment = this.world.list(deployments)[0]!;
+    this.world.put(deployments, { ...deployment, spec: { ...deployment.spec, replicas } });
+  }
+
+  changeSpec(spec: object): void {
+    const autoscaler = this.world.list(horizontalPodAutoscalers)[0]!;
+    this.world.put(horizontalPodAutoscalers, { ...autoscaler, spec: { ...autoscaler.spec, ...spec } });
   }
 
   reason(type: string): string | undefined {

@@ -1,6 +1,9 @@
 /**
  * Scales the target of each HorizontalPodAutoscaler. Every metric proposes a count (metric-sources.ts), the highest is
  * the recommendation, and the history damps it (scaling-history.ts). A metric that fails prevents a scale-down.
+ *
+ * A user pauses autoscaling by scaling the target to zero. The condition ScaledToZero marks a zero as the autoscaler's
+ * own. It is stored before that zero and reset after it, so that no lost write can leave the target paused.
  */
 import { errorMessage, hasReason } from "#lib/base/errors.ts";
 import { matchesRequirements, parseLabelSelector } from "#kube/kinds/label-selector.ts";
@@ -12,7 +15,7 @@ import type { HorizontalPodAutoscaler, Pod } from "#kube/kinds/resources.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import type { Scale } from "#kube/kinds/types/autoscaling-v1.d.ts";
 import type { HPAScalingRules } from "#kube/kinds/types/autoscaling-v2.d.ts";
-import { setCondition } from "../conditions.ts";
+import { findCondition, setCondition } from "../conditions.ts";
 import { discover, keyOf, on, record, requeueAfter, self, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
@@ -76,6 +79,8 @@ const conditions = {
     "True",
     "the desired replica count is less than the minimum replica count",
   ],
+  ScaledToZero: ["ScaledToZero", "True", "the HPA controller scaled the workload to zero"],
+  NotScaledToZero: ["ScaledToZero", "False", "the HPA controller did not scale the workload to zero"],
 } as const;
 
 /** What the controller knows about an autoscaler whose scale it has read. It lasts as long as the leader does. */
@@ -111,7 +116,7 @@ export function horizontalAutoscalerController(): Controller {
       yield* requeueAfter(syncPeriodMs);
       const report = new Report(autoscaler);
       yield* autoscale({ view, autoscaler, report, memories, nowMs, monotonicMs });
-      yield* report.write(nowMs);
+      yield* report.writeIfChanged(nowMs);
     },
   };
 }
@@ -144,13 +149,24 @@ function* autoscale(sync: Sync): Plan {
   };
   memories.set(keyOf(autoscaler), memory);
   report.set("SucceededGetScale");
-  Object.assign(report.status, { currentMetrics: null, currentReplicas: current });
+  Object.assign(report.status, {
+    observedGeneration: metadata.generation ?? 0,
+    currentMetrics: null,
+    // The API server omits a zero, which would otherwise look like a change in every sync.
+    currentReplicas: current || undefined,
+  });
+  if (current > 0 && hasScaledToZero(autoscaler)) report.set("NotScaledToZero");
 
   const decision = yield* decide(sync, scale, memory);
   if (decision === undefined) return;
   const { replicas, why } = decision;
   if (replicas !== current) {
     const summary = `New size: ${replicas}; reason: ${why}`;
+    if (replicas === 0) {
+      // The condition stays if the scale write fails, because a write whose response is lost may have been applied.
+      report.set("ScaledToZero");
+      yield* report.write(sync.nowMs);
+    }
     try {
       yield { type: "update", resource, object: { ...scale, spec: { replicas } }, subresource: "scale" };
     } catch (error) {
@@ -160,10 +176,15 @@ function* autoscale(sync: Sync): Plan {
     }
     memory.history.recordChange(replicas - current, monotonicMs);
     report.set("SucceededRescale", String(replicas));
+    if (replicas > 0) report.set("NotScaledToZero");
     report.status.lastScaleTime = timestamp(sync.nowMs);
     yield* record(autoscaler, "Normal", "SuccessfulRescale", summary);
   }
   report.status.desiredReplicas = replicas;
+}
+
+function hasScaledToZero({ status }: HorizontalPodAutoscaler): boolean {
+  return findCondition(status.conditions, "ScaledToZero")?.status === "True";
 }
 
 /** Returns undefined, after reporting why, if the metrics allow no decision. */
@@ -171,7 +192,7 @@ function* decide(sync: Sync, scale: Scale, memory: Memory): Plan<Decision | unde
   const { autoscaler, report, nowMs } = sync;
   const { minReplicas = 1, maxReplicas, behavior } = autoscaler.spec;
   const current = scale.spec?.replicas ?? 0;
-  if (current === 0) {
+  if (current === 0 && !hasScaledToZero(autoscaler)) {
     report.set("ScalingDisabled");
     return { replicas: 0, why: "" };
   }
@@ -199,6 +220,7 @@ function* decide(sync: Sync, scale: Scale, memory: Memory): Plan<Decision | unde
     pods: selected,
     current,
     actual,
+    minReplicas,
     tolerated,
     nowMs,
   });
@@ -279,7 +301,7 @@ function* recommend(
 /** Collects the status of one sync. Only the last condition of each type counts, so that none flaps within a sync. */
 class Report {
   readonly status: HorizontalPodAutoscaler["status"];
-  readonly #autoscaler: HorizontalPodAutoscaler;
+  #autoscaler: HorizontalPodAutoscaler;
   readonly #conditions = new Map<string, { status: string; reason: string; message: string }>();
 
   constructor(autoscaler: HorizontalPodAutoscaler) {
@@ -300,16 +322,25 @@ class Report {
     return record(this.#autoscaler, "Warning", reason, message);
   }
 
+  *writeIfChanged(nowMs: number): Plan {
+    if (!equal(this.#statusAt(nowMs), this.#autoscaler.status)) yield* this.write(nowMs);
+  }
+
+  /** Throws if the cached autoscaler is stale. */
   *write(nowMs: number): Plan {
-    const { status } = this;
-    for (const [type, condition] of this.#conditions)
-      status.conditions = setCondition(status.conditions, { type, ...condition }, nowMs);
-    if (equal(status, this.#autoscaler.status)) return;
+    const status = this.#statusAt(nowMs);
     try {
-      yield* updateStatus(horizontalPodAutoscalers, { ...this.#autoscaler, status });
+      this.#autoscaler = yield* updateStatus(horizontalPodAutoscalers, { ...this.#autoscaler, status });
     } catch (error) {
       if (!hasReason(error, "Conflict")) yield* this.warn("FailedUpdateStatus", errorMessage(error));
       throw error;
     }
+  }
+
+  #statusAt(nowMs: number): HorizontalPodAutoscaler["status"] {
+    const status = { ...this.status };
+    for (const [type, condition] of this.#conditions)
+      status.conditions = setCondition(status.conditions, { type, ...condition }, nowMs);
+    return status;
   }
 }

@@ -127,7 +127,7 @@ function objectSource({ metric, target, describedObject }: ObjectMetricSource): 
     context: `failed to get object metric value${share === undefined ? "" : `: failed to get ${metric.name} object metric`}`,
     *propose(workload) {
       if (goal === undefined) throw missingTarget("object");
-      const prefix = `unable to get metric ${metric.name}: ${kind} on ${workload.namespace} ${name}/`;
+      const prefix = `unable to get metric ${metric.name} on ${kind} ${workload.namespace}/${name}: `;
       const value = yield* prefixErrors(prefix, objectValue(workload, metric, describedObject));
       return (share === undefined ? proposeForTotal : proposeForShare)(
         workload,

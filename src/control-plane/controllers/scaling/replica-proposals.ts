@@ -15,6 +15,7 @@ export interface Workload {
   /** The scale's `spec.replicas` and `status.replicas`. */
   current: number;
   actual: number;
+  minReplicas: number;
   /** The lowest and the highest ratio that cause no change. */
   tolerated: readonly [number, number];
   nowMs: number;
@@ -45,9 +46,12 @@ const startupMs = 300_000;
 const firstReadinessMs = 30_000;
 
 export function proposeForTotal(workload: Workload, value: number, target: number): Proposal {
+  if (workload.current === 0) return { replicas: Math.ceil(value / target), value };
   if (isTolerated(workload, value / target)) return { replicas: workload.current, value };
   if (workload.pods.length === 0) throw new Error(`unable to calculate ready pods: ${noPods}`);
   const ready = workload.pods.filter((pod) => pod.status.phase === "Running" && isPodReady(pod));
+  // A pod that is slow to become ready must not be scaled to zero while there is work for it.
+  if (ready.length === 0 && workload.minReplicas === 0 && value > 0) return { replicas: 1, value };
   return { replicas: Math.ceil((value / target) * ready.length), value };
 }
 

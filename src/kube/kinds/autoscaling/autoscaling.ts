@@ -1,5 +1,6 @@
 /** Provides the validation and table columns that HorizontalPodAutoscaler v1 and v2 share. */
 import type { CrossVersionObjectReference } from "#kube/kinds/types/autoscaling-v1.d.ts";
+import type { HorizontalPodAutoscalerStatus } from "#kube/kinds/types/autoscaling-v2.d.ts";
 import { ageColumn, fieldOf, nameColumn, text } from "../columns.ts";
 import { forbidden, invalid, required, tightened, type FieldError } from "../field-error.ts";
 import { nonNegativeErrors } from "../int-or-string.ts";
@@ -12,18 +13,19 @@ interface Autoscaler extends KubeObject {
   status?: { currentReplicas?: number; desiredReplicas?: number };
 }
 
-export function statusErrors({ status }: Autoscaler): FieldError[] {
+export function statusErrors(status: HorizontalPodAutoscalerStatus | undefined): FieldError[] {
   return [
+    ...(status?.conditions ?? []).flatMap(({ observedGeneration }, index) =>
+      nonNegativeErrors(observedGeneration, `status.conditions[${index}].observedGeneration`),
+    ),
     ...nonNegativeErrors(status?.currentReplicas, "status.currentReplicas"),
     ...nonNegativeErrors(status?.desiredReplicas, "status.desiredReplicas"),
   ];
 }
 
 export function scaleBoundsErrors(spec: { minReplicas?: number; maxReplicas: number }): FieldError[] {
-  const errors: FieldError[] = [];
   const { minReplicas: min, maxReplicas: max } = spec;
-  if (min !== undefined && min < 1)
-    errors.push(invalid("spec.minReplicas", min, "must be greater than or equal to 1"));
+  const errors = nonNegativeErrors(min, "spec.minReplicas");
   if (max === 0) errors.push(required("spec.maxReplicas", "must be set and greater than 0"));
   if (max < 0) errors.push(invalid("spec.maxReplicas", max, "must be greater than or equal to 1"));
   if (min !== undefined && max < min)

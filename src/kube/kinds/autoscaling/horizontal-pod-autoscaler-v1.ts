@@ -1,12 +1,15 @@
 /** Defines HorizontalPodAutoscaler (autoscaling/v1). */
 import type { HorizontalPodAutoscaler } from "#kube/kinds/types/autoscaling-v1.d.ts";
-import type { HorizontalPodAutoscalerSpec } from "#kube/kinds/types/autoscaling-v2.d.ts";
+import type {
+  HorizontalPodAutoscalerSpec,
+  HorizontalPodAutoscalerStatus,
+} from "#kube/kinds/types/autoscaling-v2.d.ts";
 import { type FieldError, tightened } from "../field-error.ts";
 import { autoscalerToV2 } from "./autoscaler-conversion.ts";
 import { autoscalerColumns, statusErrors } from "./autoscaling.ts";
 import { validateSpec } from "./horizontal-pod-autoscaler.ts";
 import { defineKind } from "../kind.ts";
-import { statusSubresource, withStatus } from "../strategy.ts";
+import { bumpGenerationIfChanged, keepField, statusSubresource, withStatus } from "../strategy.ts";
 
 const annotationPrefix = "autoscaling.alpha.kubernetes.io/";
 const schemaName = "io.k8s.api.autoscaling.v1.HorizontalPodAutoscaler";
@@ -21,9 +24,20 @@ export const horizontalPodAutoscalerV1 = defineKind<HorizontalPodAutoscaler>({
   namespaced: true,
   schemaName,
   metadataChecks: ["ValidateObjectMetaUpdate"],
-  ...withStatus(schemaName, { generation: false }),
+  ...withStatus(schemaName),
+  prepareUpdate(object, old) {
+    keepField(object, old, "status");
+    // Annotations hold parts of the spec.
+    const converted = autoscalerToV2(object);
+    bumpGenerationIfChanged(converted, autoscalerToV2(old));
+    if (converted.metadata.generation !== undefined)
+      object.metadata.generation = converted.metadata.generation;
+  },
   subresources: {
-    status: statusSubresource<HorizontalPodAutoscaler>({ validateUpdate: statusErrors }),
+    status: statusSubresource<HorizontalPodAutoscaler>({
+      validateUpdate: (object) =>
+        statusErrors(autoscalerToV2(object)["status"] as HorizontalPodAutoscalerStatus),
+    }),
   },
   versionAnnotations: ["metrics", "behavior", "current-metrics", "conditions"].map(
     (each) => annotationPrefix + each,

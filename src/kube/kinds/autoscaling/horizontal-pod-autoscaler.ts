@@ -29,9 +29,11 @@ export const horizontalPodAutoscaler = defineKind<HorizontalPodAutoscaler>({
   namespaced: true,
   schemaName,
   metadataChecks: ["ValidateObjectMetaUpdate"],
-  ...withStatus(schemaName, { generation: false }),
+  ...withStatus(schemaName),
   subresources: {
-    status: statusSubresource<HorizontalPodAutoscaler>({ validateUpdate: statusErrors }),
+    status: statusSubresource<HorizontalPodAutoscaler>({
+      validateUpdate: ({ status }) => statusErrors(status),
+    }),
   },
   applyDefaults({ spec }) {
     spec.minReplicas ??= 1;
