@@ -99,8 +99,12 @@ export class VolumeFixture implements AsyncDisposable {
     return name;
   }
 
+  /** Omits the condition Unused, which a controller sets and the recording predates. */
   async claimStatus(name: string): Promise<core.PersistentVolumeClaimStatus> {
-    return (await this.client.get<Claim>(persistentVolumeClaims, this.name, name)).status ?? {};
+    const claim = await this.client.get<Claim>(persistentVolumeClaims, this.name, name);
+    const { conditions: all = [], ...status } = claim.status ?? {};
+    const conditions = all.filter(({ type }) => type !== "Unused");
+    return conditions.length === 0 ? status : { ...status, conditions };
   }
 
   /** Does the external-resizer's part of an expansion. Also annotates the pods, to trigger a kubelet sync. */

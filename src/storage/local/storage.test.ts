@@ -114,10 +114,8 @@ test("an expansion that does not fit is reported, and a smaller request then suc
     await cluster.waitForEvent("first", "VolumeResizeFailed"),
     /node "b": directory .* has only .* available/,
   );
-  const failed = await cluster.waitFor(
-    claims,
-    "first",
-    ({ status }) => status.conditions?.[0]?.type === "ControllerResizeError",
+  const failed = await cluster.waitFor(claims, "first", ({ status }) =>
+    status.conditions?.some(({ type }) => type === "ControllerResizeError"),
   );
   assert.deepEqual(failed.status.allocatedResources, { storage: "900Ti" });
   assert.deepEqual(failed.status.allocatedResourceStatuses, { storage: "ControllerResizeInfeasible" });
@@ -127,7 +125,10 @@ test("an expansion that does not fit is reported, and a smaller request then suc
     "first",
     (claim) => claim.status.capacity?.["storage"] === "20Mi",
   );
-  assert.equal(status.conditions, undefined);
+  assert.deepEqual(
+    status.conditions?.map(({ type }) => type),
+    ["Unused"],
+  );
   assert.deepEqual(status.allocatedResources, { storage: "20Mi" });
   assert.equal(status.allocatedResourceStatuses, undefined);
   assert.equal((await volumeOf("first")).spec.capacity?.["storage"], "20Mi");

@@ -1,5 +1,5 @@
 /** Manages the finalizers that keep PVCs, PVs and VolumeAttributesClasses from being deleted while they are in use. */
-import { isAddOrDelete, keyOf, list, on, patch, requeueAfter, self, splitKey } from "../controller.ts";
+import { keyOf, list, on, patch, requeueAfter, self, splitKey } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { attributesClassesOf } from "#kube/kinds/core/persistent-volume-claim-spec.ts";
@@ -11,6 +11,7 @@ import {
 } from "#kube/kinds/resources.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import { claimKeysOfPod, claimsOfPod } from "../pod.ts";
+import { hasEnded, reportUsage } from "./claim-usage.ts";
 
 const claimFinalizer = "kubernetes.io/pvc-protection";
 const volumeFinalizer = "kubernetes.io/pv-protection";
@@ -19,12 +20,9 @@ const cacheLagRetryMs = 1000;
 
 export const claimProtectionController: Controller = {
   name: "pvc-protection-controller",
-  triggers: [
-    on(persistentVolumeClaims, self),
-    on(pods, claimKeysOfPod, (pod, old) => isAddOrDelete(pod, old) || isShutDown(pod) !== isShutDown(old)),
-  ],
+  triggers: [on(persistentVolumeClaims, self), on(pods, claimKeysOfPod, mayChangeUsage)],
   writes: [persistentVolumeClaims],
-  *plan(view, key) {
+  *plan(view, key, nowMs) {
     const { namespace, name } = splitKey(key);
     const claim = view.get(persistentVolumeClaims, namespace, name);
     if (claim === undefined) return;
@@ -36,6 +34,9 @@ export const claimProtectionController: Controller = {
       if (live.some((pod) => usesClaim(pod, name))) return yield* requeueAfter(cacheLagRetryMs);
     }
     yield* syncFinalizer(persistentVolumeClaims, claim, claimFinalizer, inUse);
+    // The report comes last, so that its failure cannot delay the finalizer.
+    const current = view.get(persistentVolumeClaims, namespace, name);
+    if (current !== undefined) yield* reportUsage(view, current, nowMs);
   },
 };
 
@@ -77,9 +78,15 @@ function usesClaim(pod: Pod, claimName: string): boolean {
   return (pod.spec.volumes ?? []).some((each) => each.persistentVolumeClaim?.claimName === claimName);
 }
 
+/** After an interrupted watch, a pod that was replaced under its name can appear as an update. */
+function mayChangeUsage(pod: Pod | undefined, old: Pod | undefined): boolean {
+  if (pod === undefined || old === undefined || pod.metadata.uid !== old.metadata.uid) return true;
+  return isShutDown(pod) !== isShutDown(old) || hasEnded(pod) !== hasEnded(old);
+}
+
 /** Returns true if the kubelet or a force deletion has removed the pod, so that only finalizers keep it. */
-function isShutDown(pod: Pod | undefined): boolean {
-  return pod?.metadata.deletionGracePeriodSeconds === 0;
+function isShutDown(pod: Pod): boolean {
+  return pod.metadata.deletionGracePeriodSeconds === 0;
 }
 
 function terminatingClasses(_user: KubeObject, view: View): string[] {

@@ -119,7 +119,8 @@ function conditionsCard({ object }: Subject, nowMs: number): View | undefined {
   if (!Array.isArray(all) || all.length === 0) return undefined;
   const items = all.map((each) => {
     const { type = "", status = "", message, lastTransitionTime: since } = each ?? {};
-    const isHealthy = (status === "True") !== /Pressure|Unavailable|Fail|Degraded|Disruption/.test(type);
+    const isHealthy =
+      (status === "True") !== /Pressure|Unavailable|Fail|Degraded|Disruption|Unused|ScaledToZero/.test(type);
     return li(
       {},
       time({}, since && texts.ago(formatAge(since, nowMs))),

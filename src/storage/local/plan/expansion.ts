@@ -89,6 +89,10 @@ export function* expand(
   yield* record(claim, "Normal", "VolumeResizeSuccessful", "Resize volume succeeded");
 }
 
+export function isResizing({ status }: PersistentVolumeClaim): boolean {
+  return (status.conditions ?? []).some(({ type }) => conditionTypes.includes(type));
+}
+
 /** A lowered request takes effect only once the node has refused the larger size, which it may otherwise still reach. */
 function targetSizeOf(claim: PersistentVolumeClaim): string {
   const requested = claim.spec.resources?.requests?.["storage"] ?? "0";

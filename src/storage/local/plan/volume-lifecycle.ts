@@ -21,7 +21,7 @@ import type { PersistentVolume, PersistentVolumeClaim, Pod } from "#kube/kinds/r
 import { driverName } from "./calls.ts";
 import type { Handle } from "./calls.ts";
 import { deleteVolumeData } from "./deletion.ts";
-import { expand } from "./expansion.ts";
+import { expand, isResizing } from "./expansion.ts";
 import { callNode, backoff, nodeChanged, retryWithBackoff } from "./nodes.ts";
 import {
   handleOf,
@@ -162,6 +162,6 @@ function volumesOn(view: View, node: string): string[] {
 function* growingVolumesOf(pod: Pod, view: View): Iterable<string> {
   for (const name of claimsOfPod(pod)) {
     const claim = view.get(persistentVolumeClaims, pod.metadata.namespace, name);
-    if (claim?.spec.volumeName && claim.status.conditions?.length) yield claim.spec.volumeName;
+    if (claim?.spec.volumeName && isResizing(claim)) yield claim.spec.volumeName;
   }
 }
