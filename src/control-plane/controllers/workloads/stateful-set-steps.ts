@@ -90,9 +90,14 @@ function podsToReplace(
   if (maxUnavailable !== undefined) {
     const budget =
       Math.max(resolveIntOrPercent(maxUnavailable, replicas, false), 1) - (replicas - healthy.length);
-    return outdated.filter(({ pod }) => isPodActive(pod)).slice(0, Math.max(budget, 0));
+    // Replacing a pod that is unavailable already costs nothing, and lets a rollout recover from a broken template.
+    return [
+      ...outdated.filter(({ pod }) => isPodActive(pod) && !isHealthy(pod)),
+      ...outdated.filter(({ pod }) => isHealthy(pod)).slice(0, Math.max(budget, 0)),
+    ];
   }
-  // The highest outdated pod goes, healthy or not, once every ordinal above it has a healthy pod.
+  // A set without the field may predate its default, and an upgrade must not restart its unready pods. The highest
+  // outdated pod goes, healthy or not, once every ordinal above it has a healthy pod.
   const [next] = outdated;
   if (next === undefined || !isPodActive(next.pod)) return [];
   return healthy.filter(({ ordinal }) => ordinal > next.ordinal).length === end - 1 - next.ordinal

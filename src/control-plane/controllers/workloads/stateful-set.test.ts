@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import { controllerRevisions, persistentVolumeClaims, pods, statefulSets } from "#kube/kinds/resources.ts";
 import type { StatefulSet } from "#kube/kinds/resources.ts";
@@ -317,4 +318,60 @@ test("the PVC of another owner's pod with the same name does not get the set as 
       : undefined;
   assert.match(world.runOnce(statefulSetController, "default/db").join("\n"), /retry: exists/);
   assert.equal(world.list(persistentVolumeClaims)[0]!.metadata.ownerReferences, undefined);
+});
+
+/** Returns the ordinals that one sync deletes after the template of a Parallel set has changed. */
+function deletedInParallel(replicas: number, rollingUpdate: object, unready: number[]): number[] {
+  const world = running({ replicas, podManagementPolicy: "Parallel" });
+  for (const ordinal of unready) setPod(world, `db-${ordinal}`, "Running");
+  change(world, { template: template("b"), updateStrategy: { type: "RollingUpdate", rollingUpdate } });
+  return podSteps(world.runOnce(statefulSetController, "default/db")).map((line) =>
+    Number(line.split("-")[1]),
+  );
+}
+
+test("with Parallel, outdated pods that are unavailable go first, and use up the budget", () => {
+  assert.deepEqual(deletedInParallel(4, { maxUnavailable: 1 }, [0, 2]), [2, 0]);
+  assert.deepEqual(deletedInParallel(5, { maxUnavailable: 2 }, [1]), [1, 4]);
+  assert.deepEqual(deletedInParallel(3, { maxUnavailable: 1, partition: 1 }, [0]), []);
+});
+
+test("with Parallel, an updated pod that is unavailable stops the rollout", () => {
+  const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable: 1 } };
+  const world = running({ replicas: 3, podManagementPolicy: "Parallel", updateStrategy });
+  change(world, { template: template("b") });
+  assert.deepEqual(podSteps(run(world)), ["delete Pod db-2", "create Pod db-2"]);
+  change(world, { template: template("c") });
+  assert.deepEqual(podSteps(run(world)), ["delete Pod db-2", "create Pod db-2"]);
+});
+
+test("a set that predates the default of maxUnavailable keeps its unready pods until their turn", () => {
+  assert.deepEqual(deletedInParallel(4, {}, [0, 2]), [3]);
+});
+
+test("an update never deletes an available pod beyond maxUnavailable", () => {
+  const all = [0, 1, 2, 3];
+  const budgets = fc.record({ maxUnavailable: fc.integer({ min: 1, max: 4 }), partition: fc.nat(4) });
+  const property = fc.property(budgets, fc.subarray(all), (rollingUpdate, unready) => {
+    const deleted = deletedInParallel(all.length, rollingUpdate, unready);
+    assert.ok(
+      new Set([...unready, ...deleted]).size <= Math.max(rollingUpdate.maxUnavailable, unready.length),
+    );
+    assert.ok(deleted.every((ordinal) => ordinal >= rollingUpdate.partition));
+  });
+  fc.assert(property, { numRuns: 50 });
+});
+
+test("with OnDelete, the new revision becomes current once all pods have it and are ready", () => {
+  const world = running({ replicas: 2, updateStrategy: { type: "OnDelete" } });
+  change(world, { template: template("b") });
+  const isCurrentAfterReplacing = (name: string): boolean => {
+    world.remove(pods, `default/${name}`);
+    run(world);
+    setPod(world, name, "Running", "2025-01-01T00:00:00Z");
+    run(world);
+    return stored(world).status.currentRevision === stored(world).status.updateRevision;
+  };
+  assert.deepEqual(["db-0", "db-1"].map(isCurrentAfterReplacing), [false, true]);
+  assert.equal(stored(world).status.currentReplicas, 2);
 });

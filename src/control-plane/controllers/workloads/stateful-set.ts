@@ -204,14 +204,12 @@ function statusOf(
   { current, latest }: Revisions,
   nowMs: number,
 ): StatefulSet["status"] {
-  const { replicas = 1, minReadySeconds = 0, updateStrategy } = set.spec;
+  const { replicas = 1, minReadySeconds = 0 } = set.spec;
   const all = members.map(({ pod }) => pod);
   const ready = all.filter((pod) => pod.status.phase === "Running" && isPodReady(pod));
   const countOf = ({ metadata }: ControllerRevision): number =>
     all.filter((pod) => !isTerminating(pod) && pod.metadata.labels?.[revisionLabel] === metadata.name).length;
-  const isUpdated =
-    updateStrategy?.type !== "OnDelete" &&
-    [all.length, ready.length, countOf(latest)].every((count) => count === replicas);
+  const isUpdated = [all.length, ready.length, countOf(latest)].every((count) => count === replicas);
   const settled = isUpdated ? latest : current;
   return {
     replicas: all.length,
