@@ -72,6 +72,10 @@ function assignedFields(live: KubeObject, past: KubeObject): Path[] {
         ["spec", "selector", "matchLabels", label],
         ["spec", "template", "metadata", "labels", label],
       ]);
+    case "StatefulSet.apps":
+      return newDefault(live, past, ["spec", "updateStrategy", "rollingUpdate", "maxUnavailable"], 1);
+    case "CSIDriver.storage.k8s.io":
+      return newDefault(live, past, ["spec", "preventPodSchedulingIfMissing"], false);
     case "Secret":
       return accountOfToken(live) === undefined
         ? []
@@ -83,14 +87,26 @@ function assignedFields(live: KubeObject, past: KubeObject): Path[] {
   }
 }
 
+/** A default that `past` predates is not a change, and the API server would assign it again. */
+function newDefault(live: KubeObject, past: KubeObject, path: Path, value: unknown): Path[] {
+  const isMissing = valueAt(past, path.slice(0, -1)) !== undefined && valueAt(past, path) === undefined;
+  return isMissing && valueAt(live, path) === value ? [path] : [];
+}
+
 function hasClusterIp(service: KubeObject): boolean {
   return (valueAt(service, ["spec", "clusterIP"]) ?? "None") !== "None";
 }
 
-/** A workload with zero replicas does not count, because the HPA ignores it. */
+/** Zero replicas pause the HPA, unless the HPA itself has scaled the workload to zero. */
 function isAutoscaled(object: KubeObject, timeline: Timeline): boolean {
-  if ((valueAt(object, ["spec", "replicas"]) ?? 0) === 0) return false;
+  const isZero = (valueAt(object, ["spec", "replicas"]) ?? 0) === 0;
   return timeline.allCurrent("HorizontalPodAutoscaler.autoscaling").some((scaler) => {
+    const conditions = (valueAt(scaler, ["status", "conditions"]) ?? []) as {
+      type: string;
+      status: string;
+    }[];
+    if (isZero && !conditions.some(({ type, status }) => type === "ScaledToZero" && status === "True"))
+      return false;
     const target = valueAt(scaler, ["spec", "scaleTargetRef"]) as { kind: string; name: string };
     return toId(typeOf(target), scaler.metadata.namespace, target.name) === idOf(object);
   });

@@ -197,6 +197,31 @@ test("rollback skips changes that controllers and autoscalers made", () => {
   assert.deepEqual(rollback(timelineOf(...versions), "deploy web").steps[0]?.object, web("bad", 1, "2"));
 });
 
+test("rollback keeps zero replicas only if an autoscaler has chosen them", () => {
+  const web = (image: string, replicas: number) =>
+    object("Deployment", "web", { apiVersion: "apps/v1", spec: { image, replicas } });
+  const restored = (status: string) => {
+    const scaler = object("HorizontalPodAutoscaler", "web", {
+      apiVersion: "autoscaling/v2",
+      spec: { scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "web" } },
+      status: { conditions: [{ type: "ScaledToZero", status }] },
+    });
+    return rollback(timelineOf(scaler, web("good", 2), web("bad", 2), web("bad", 0)), "deploy web").steps[0]
+      ?.object;
+  };
+  assert.deepEqual(["True", "False"].map(restored), [web("good", 0), web("bad", 2)]);
+});
+
+test("rollback skips a write that only added a new default", () => {
+  const db = (image: string, rollingUpdate: object) =>
+    object("StatefulSet", "db", {
+      apiVersion: "apps/v1",
+      spec: { image, updateStrategy: { rollingUpdate } },
+    });
+  const timeline = timelineOf(db("good", {}), db("bad", {}), db("bad", { maxUnavailable: 1 }));
+  assert.deepEqual(rollback(timeline, "statefulset db").steps[0]?.object, db("good", { maxUnavailable: 1 }));
+});
+
 test("newer objects are kept unless pruned, and a PVC is always kept", () => {
   const timeline = timelineOf(
     shop,
