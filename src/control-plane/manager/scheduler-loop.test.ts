@@ -13,9 +13,11 @@ import {
   serviceAccounts,
   storageClasses,
 } from "#kube/kinds/resources.ts";
+import type { Pod } from "#kube/kinds/resources.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { SchedulerLoop } from "./scheduler-loop.ts";
+import { SchedulerWriter } from "./scheduler-writer.ts";
 import { SharedView } from "./shared-view.ts";
 
 const logger = { debug() {}, info() {}, warn() {}, error: assert.fail };
@@ -237,4 +239,31 @@ test("a volume that a user reserved for the PVC is not marked as bound by a cont
     "the UID",
   );
   assert.equal(volume.metadata.annotations, undefined);
+});
+
+test("a failure is reported on a pod that has changed, but never on one that has been bound", async (t) => {
+  const { client, view, addPod, start } = await cluster(t);
+  await start();
+  const writer = new SchedulerWriter({
+    client,
+    view,
+    clock: systemClock,
+    logger,
+    nodeName: "a",
+    fenceTerm: 1,
+  });
+  t.after(() => writer.close());
+  const statusAfter = async (name: string, change: (stale: Pod) => Promise<unknown>) => {
+    await addPod(name, { schedulerName: "other" });
+    const stale = await client.get(pods, namespace, name);
+    await change(stale);
+    await writer.reportUnscheduled(
+      stale,
+      { reason: "SchedulerError", message: "timeout", observedGeneration: 1 },
+      "",
+    );
+    return podCondition(await client.get(pods, namespace, name), "PodScheduled")?.status;
+  };
+  assert.equal(await statusAfter("bound", (pod) => writer.bind(pod, "a")), "True");
+  assert.equal(await statusAfter("changed", (pod) => writer.nominate(pod, "a")), "False");
 });

@@ -31,6 +31,12 @@ export interface SchedulerWriterOptions {
   fenceTerm: number;
 }
 
+interface Failure {
+  reason: string;
+  message: string;
+  observedGeneration: number | undefined;
+}
+
 const fieldManager = "kube-scheduler";
 const maxConflicts = 5;
 const eventsByReason = {
@@ -81,9 +87,13 @@ export class SchedulerWriter {
     await this.#client.post(pods, namespace, name, "binding", binding, this.writeOptions);
   }
 
-  async patchStatus({ metadata: { name, namespace, uid } }: Pod, status: object): Promise<void> {
+  async patchStatus(
+    { metadata: { name, namespace, uid } }: Pod,
+    status: object,
+    resourceVersion?: string,
+  ): Promise<void> {
     const options = { ...this.writeOptions, subresource: "status" };
-    const patch = { metadata: { uid }, status };
+    const patch = { metadata: { uid, ...(resourceVersion && { resourceVersion }) }, status };
     this.#options.view.apply(
       pods,
       await this.#client.patch(pods, namespace, name, "strategic", patch, options),
@@ -95,24 +105,37 @@ export class SchedulerWriter {
       await this.patchStatus(pod, { nominatedNodeName });
   }
 
-  /** Sets PodScheduled to False. An empty `nomination` clears the pod's nominated node, and an undefined one keeps it. */
-  async reportUnscheduled(
-    pod: Pod,
-    failure: { reason: string; message: string; observedGeneration: number | undefined },
-    nomination: string | undefined,
-  ): Promise<void> {
+  /**
+   * Sets PodScheduled to False, unless the pod has a node: a binding whose response was lost may have been stored. An
+   * empty `nomination` clears the pod's nominated node, and an undefined one keeps it.
+   */
+  async reportUnscheduled(pod: Pod, failure: Failure, nomination: string | undefined): Promise<void> {
+    const { namespace, name, uid } = pod.metadata;
+    let current = pod;
+    for (let conflicts = 0; current.metadata.uid === uid && !current.spec.nodeName; conflicts++) {
+      try {
+        return await this.#writeFailure(current, failure, nomination);
+      } catch (error) {
+        if (!hasReason(error, "Conflict") || conflicts === maxConflicts) throw error;
+        current = await this.#client.get(pods, namespace, name);
+      }
+    }
+  }
+
+  async #writeFailure(pod: Pod, failure: Failure, nomination: string | undefined): Promise<void> {
     const old = podCondition(pod, "PodScheduled");
     const wasFalse = old?.status === "False";
     const moves = nomination !== undefined && nomination !== (pod.status.nominatedNodeName ?? "");
     const fields = ["reason", "message", "observedGeneration"] as const;
     if (!moves && wasFalse && fields.every((field) => old[field] === failure[field])) return;
     const lastTransitionTime = (wasFalse && old.lastTransitionTime) || timestamp(this.#options.clock.nowMs());
-    await this.patchStatus(pod, {
+    const status = {
       conditions: [
         { type: "PodScheduled", status: "False", ...failure, lastProbeTime: null, lastTransitionTime },
       ],
       ...(moves && { nominatedNodeName: nomination || null }),
-    });
+    };
+    await this.patchStatus(pod, status, pod.metadata.resourceVersion);
   }
 
   async evict(victim: Pod): Promise<void> {

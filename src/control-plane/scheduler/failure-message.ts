@@ -1,7 +1,7 @@
 /** Formats the message for an unschedulable pod exactly as kube-scheduler does, because users and tools rely on it. */
 import type { NodeInfo, Rejection } from "./types.ts";
 
-/** `postFilterMessages` is in plugin order, and is empty if preemption succeeded. */
+/** `postFilterMessages` is in plugin order. */
 export function failureMessage(
   nodeCount: number,
   preFilterReason: string | undefined,
@@ -9,8 +9,7 @@ export function failureMessage(
   postFilterMessages: readonly string[],
 ): string {
   const reasons = preFilterReason ?? countReasons([...rejections.values()].flatMap((each) => each.reasons));
-  const message = `0/${nodeCount} nodes are available: ${reasons}.`;
-  return postFilterMessages.length === 0 ? message : `${message} ${postFilterMessages.join(", ")}`;
+  return `0/${nodeCount} nodes are available: ${reasons}. ${postFilterMessages.join(", ")}`;
 }
 
 /** Truncates the message to the size limit of an event's note. The pod's condition has the full text. */

@@ -1,6 +1,6 @@
 /** Computes the resource requests of pods, and builds NodeInfo objects with the totals for each node. */
 import type * as core from "#kube/kinds/types/core-v1.d.ts";
-import { withOccupiedResources, isPodLevelResource, isResizing } from "#kube/kinds/core/pod-requests.ts";
+import { isPodLevelResource, isResizing, resizeStages } from "#kube/kinds/core/pod-requests.ts";
 import { deepEqual } from "#kube/kinds/equality.ts";
 import { quantityMilliValue, quantityValue } from "#kube/kinds/quantity.ts";
 import type { Node, Pod } from "#kube/kinds/resources.ts";
@@ -116,13 +116,19 @@ export function withPods(info: NodeInfo, pods: readonly Pod[]): NodeInfo {
 export function podResources(pod: Pod): PodResources {
   const cached = resourcesByPod.get(pod);
   if (cached !== undefined) return cached;
-  const spec = isResizing(pod) ? withOccupiedResources(pod.spec, pod.status) : pod.spec;
+  const [first, ...others] = isResizing(pod) ? resizeStages(pod.spec, pod.status) : [pod.spec];
+  const resources = resourcesOf(first!);
+  for (const other of others.map(resourcesOf))
+    for (const part of ["requests", "load", "incomingLoad"] as const) raiseTo(resources[part], other[part]);
+  resourcesByPod.set(pod, resources);
+  return resources;
+}
+
+function resourcesOf(spec: core.PodSpec): PodResources {
   const requests = podTotal(spec, requestsOf);
   const load = loadOf(spec, requests);
   const incomingLoad = spec.resources === undefined ? load : loadOf({ ...spec, resources: {} }, requests);
-  const resources: PodResources = { requests, load, incomingLoad };
-  resourcesByPod.set(pod, resources);
-  return resources;
+  return { requests, load, incomingLoad };
 }
 
 export function requestsOfPod(pod: Pod): Amounts {

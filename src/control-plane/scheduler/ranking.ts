@@ -8,12 +8,13 @@ import { primariesOf } from "./pod-volumes.ts";
 import { imageLocality, nodeAffinityScore } from "./scores.ts";
 import { topologySpreadScore } from "./spread.ts";
 import type { NodeInfo, Snapshot } from "./types.ts";
+import { freeStorageScore } from "./volume-filters.ts";
 
 const preferences = [nodeAffinityScore, topologySpreadScore, interPodAffinityScore, dynamicResourcesScore];
 
 /**
- * A replicated volume has only one current copy while its primary changes. Its pod therefore ignores load and images,
- * and stays with the primary unless the pod's own preferences or the taints say otherwise.
+ * A replicated volume has only one current copy while its primary changes. Its pod therefore ignores load, images
+ * and free storage, and stays with the primary unless the pod's own preferences or the taints say otherwise.
  */
 export function bestNodes(
   pod: Pod,
@@ -25,7 +26,7 @@ export function bestNodes(
   const primaries = primariesOf(pod, snapshot);
   const isFree = primaries.length === 0;
   const totals = nodeLocalScores(evaluations, isFree);
-  for (const plugin of isFree ? [...preferences, imageLocality] : preferences)
+  for (const plugin of isFree ? [...preferences, imageLocality, freeStorageScore] : preferences)
     plugin.score(pod, nodes, snapshot)?.forEach((score, at) => (totals[at]! += plugin.weight * score));
   const winners = highest(nodes, totals);
   if (isFree) return winners;

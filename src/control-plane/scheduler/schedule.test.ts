@@ -220,10 +220,10 @@ test("an affinity score of 29 in 100 is rounded down to 28, as in kube-scheduler
   assert.deepEqual(interPodAffinityScore.score(pod("p", { spec }), cluster.nodes, cluster), [0, 28, 100]);
 });
 
-test("an image volume adds to the image score, but not to its upper bound", () => {
+test("an image volume adds to the image score, and to its upper bound", () => {
   const stocked = node("a");
   stocked.status.images = [{ names: ["data:1"], sizeBytes: 1000 * 2 ** 20 }];
   const cluster = snapshot([stocked]);
   const spec = { volumes: [{ name: "v", image: { reference: "data:1" } }] };
-  assert.deepEqual(imageLocality.score(pod("p", { spec }), cluster.nodes, cluster), [100]);
+  assert.deepEqual(imageLocality.score(pod("p", { spec }), cluster.nodes, cluster), [49]);
 });

@@ -107,7 +107,10 @@ function explain(fit: Fit, rejections: ReadonlyMap<NodeInfo, FilterFailure>): Un
   if (obstacle !== undefined && obstacle.plugin !== "DynamicResources")
     return { ...base, message: message("not found"), keepsNomination: true };
   const outcome = findPreemption(fit, rejections);
-  if ("victims" in outcome) return { ...base, message: message(), preemption: outcome };
+  if ("victims" in outcome) {
+    const found = `found a potential placement for pod on node ${outcome.nodeName}, preempting ${outcome.victims.length} victims`;
+    return { ...base, message: message(`preemption: ${found}`), preemption: outcome };
+  }
   return {
     ...base,
     message: message(devicePostFilterMessage(snapshot.devices), `preemption: ${outcome.reason}`),

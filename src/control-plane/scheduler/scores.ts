@@ -7,7 +7,7 @@ import { topologyCountsOf } from "./topology-cache.ts";
 
 const imagesByNode = new WeakMap<Node, Images>();
 const minImageBytes = 23 * 1024 * 1024;
-const maxImageBytesPerContainer = 1000 * 1024 * 1024;
+const maxImageBytes = 1000 * 1024 * 1024;
 
 export const nodeAffinityScore: ScorePlugin = {
   name: "NodeAffinity",
@@ -35,7 +35,7 @@ export const imageLocality: ScorePlugin = {
     ].map(withTag);
     const nodeCounts = topologyCountsOf(snapshot, "images", ({ node }) => imagesOf(node).contributions);
     if (!podImages.some((each) => nodeCounts.has("image", each))) return undefined;
-    const limit = maxImageBytesPerContainer * (initContainers.length + containers.length);
+    const limit = maxImageBytes * podImages.length;
     return nodes.map(({ node }) => {
       let sum = 0;
       for (const each of podImages) {

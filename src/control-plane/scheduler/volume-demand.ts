@@ -12,7 +12,7 @@ import { storageClassOf } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
 import { selectsNode } from "#kube/kinds/core/node-selector.ts";
-import type { PersistentVolume, PersistentVolumeClaim } from "#kube/kinds/resources.ts";
+import type { CsiStorageCapacity, PersistentVolume, PersistentVolumeClaim } from "#kube/kinds/resources.ts";
 import type { NodeInfo, Snapshot } from "./types.ts";
 
 export const selectedNodeAnnotation = "volume.kubernetes.io/selected-node";
@@ -30,6 +30,8 @@ interface Demand {
   selectedNode: string | undefined;
   /** The volumes that the PVC may bind, best first. */
   candidates: PersistentVolume[];
+  /** The reported capacities that can hold the PVC. Undefined if its driver reports none. */
+  pools: CsiStorageCapacity[] | undefined;
   /** Returns the reason that no volume can be created for a node with these labels. */
   provisioningProblem: (labels: Record<string, string>) => string | undefined;
 }
@@ -58,7 +60,9 @@ export function demandsOf(claims: readonly PersistentVolumeClaim[], snapshot: Sn
     .map((claim) => {
       const selectedNode = selectedNodeOf(claim);
       const candidates = selectedNode === undefined ? candidatesFor(claim, snapshot) : [];
-      return { claim, selectedNode, candidates, provisioningProblem: provisioningCheck(claim, snapshot) };
+      const pools = poolsFor(claim, snapshot);
+      const provisioningProblem = provisioningCheck(claim, pools, snapshot);
+      return { claim, selectedNode, candidates, pools, provisioningProblem };
     });
 }
 
@@ -80,6 +84,29 @@ export function supply(
     } else bindings.bind.push({ claim, volume });
   }
   return { bindings, problem };
+}
+
+/**
+ * Returns the percentage of storage that the demands leave free on a node that meets them, as the mean of their
+ * StorageClasses. If any PVC binds an existing volume there, only such volumes count.
+ */
+export function freePercentAfter(demands: readonly Demand[], info: NodeInfo): number {
+  const { bind } = supply(demands, info).bindings;
+  const uses =
+    bind.length > 0
+      ? bind.map(({ claim, volume }) => ({ claim, bytes: sizeOf(volume) }))
+      : demands.flatMap(({ claim, pools }) => (pools ? [{ claim, bytes: largestOn(info, pools) }] : []));
+  const percentages = Array.from(
+    Map.groupBy(uses, ({ claim }) => storageClassOf(claim)).values(),
+    (group) => {
+      const requested = sum(group.map(({ claim }) => requestedBytes(claim)));
+      const sizes = group.map(({ bytes }) => bytes);
+      // New volumes of one class share its capacity.
+      const capacity = bind.length > 0 ? sum(sizes) : Math.max(...sizes);
+      return capacity === 0 || capacity < requested ? 0 : 100 - Math.floor((100 * requested) / capacity);
+    },
+  );
+  return Math.round(sum(percentages) / Math.max(1, percentages.length));
 }
 
 export function selectedNodeOf(claim: PersistentVolumeClaim | undefined): string | undefined {
@@ -123,18 +150,37 @@ function candidatesFor(claim: PersistentVolumeClaim, snapshot: Snapshot): Persis
     .sort((a, b) => sizeOf(a) - sizeOf(b));
 }
 
-function provisioningCheck(claim: PersistentVolumeClaim, snapshot: Snapshot): Demand["provisioningProblem"] {
+/** Capacity is reported only by drivers that set `storageCapacity`. */
+function poolsFor(claim: PersistentVolumeClaim, snapshot: Snapshot): Demand["pools"] {
   const className = storageClassOf(claim);
-  const { provisioner = noProvisioner, allowedTopologies = [] } = snapshot.storageClass(className) ?? {};
+  const { provisioner = noProvisioner } = snapshot.storageClass(className) ?? {};
+  if (!snapshot.csiDriver(provisioner)?.spec.storageCapacity) return undefined;
+  return snapshot
+    .storageCapacities(className)
+    .filter(
+      (each) => quantityValue(each.maximumVolumeSize ?? each.capacity ?? "-1") >= requestedBytes(claim),
+    );
+}
+
+function largestOn({ node }: NodeInfo, pools: readonly CsiStorageCapacity[]): number {
+  const reachable = pools.filter(({ nodeTopology }) =>
+    matchesLabelSelector(nodeTopology, node.metadata.labels),
+  );
+  return Math.max(0, ...reachable.map(({ capacity = "0" }) => quantityValue(capacity)));
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
+
+function provisioningCheck(
+  claim: PersistentVolumeClaim,
+  pools: Demand["pools"],
+  snapshot: Snapshot,
+): Demand["provisioningProblem"] {
+  const { provisioner = noProvisioner, allowedTopologies = [] } =
+    snapshot.storageClass(storageClassOf(claim)) ?? {};
   if (provisioner === noProvisioner) return () => noVolumes;
-  // Capacity is reported only by drivers that set `storageCapacity`.
-  const pools = snapshot.csiDriver(provisioner)?.spec.storageCapacity
-    ? snapshot
-        .storageCapacities(className)
-        .filter(
-          (each) => quantityValue(each.maximumVolumeSize ?? each.capacity ?? "-1") >= requestedBytes(claim),
-        )
-    : undefined;
   return (labels) => {
     if (!isAllowedByClass(labels, { allowedTopologies })) return noVolumes;
     const hasSpace = pools?.some(({ nodeTopology }) => matchesLabelSelector(nodeTopology, labels)) ?? true;

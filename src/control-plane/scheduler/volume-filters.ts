@@ -1,10 +1,10 @@
-/** The filters that keep a pod off the nodes on which its volumes cannot be mounted. */
+/** The filters that keep a pod off the nodes on which its volumes cannot be mounted, and the score for its new volumes. */
 import { storageClassOf } from "#kube/kinds/default-class.ts";
 import type { PersistentVolume, Pod } from "#kube/kinds/resources.ts";
 import { followsPod, isBound, volumesOf } from "./pod-volumes.ts";
 import type { PodVolume } from "./pod-volumes.ts";
-import type { Filter, FilterPlugin, NodeInfo, Rejection, Snapshot } from "./types.ts";
-import { awaitsNode, demandsOf, isReachable, supply } from "./volume-demand.ts";
+import type { Filter, FilterPlugin, NodeInfo, Rejection, ScorePlugin, Snapshot } from "./types.ts";
+import { awaitsNode, demandsOf, freePercentAfter, isReachable, supply } from "./volume-demand.ts";
 import type { VolumeBindings } from "./volume-demand.ts";
 
 export const volumeFilters: readonly FilterPlugin[] = [
@@ -13,6 +13,18 @@ export const volumeFilters: readonly FilterPlugin[] = [
   { name: "VolumeBinding", prepare: availability },
   { name: "VolumeZone", prepare: zones },
 ];
+
+/** Prefers the node on which the pod's unbound PVCs leave the most space free. */
+export const freeStorageScore: ScorePlugin = {
+  name: "VolumeBinding",
+  weight: 1,
+  score(pod, nodes, snapshot) {
+    if (pod.spec.volumes?.some((each) => each.persistentVolumeClaim ?? each.ephemeral) !== true)
+      return undefined;
+    const demands = demandsIn(volumesOf(pod, snapshot), snapshot);
+    return demands.length === 0 ? undefined : nodes.map((info) => freePercentAfter(demands, info));
+  },
+};
 
 const diskInUse = { reasons: ["node(s) had no available disk"], resolvable: true };
 const mountedElsewhere = {
@@ -104,8 +116,15 @@ interface Attachment {
 function attachLimits(pod: Pod, snapshot: Snapshot): Filter | undefined {
   const needed = Map.groupBy(attachmentsOf(pod, snapshot), ({ driver }) => driver);
   if (needed.size === 0) return undefined;
+  const required = [...needed.keys()].filter(
+    (driver) => snapshot.csiDriver(driver)?.spec.preventPodSchedulingIfMissing,
+  );
   return ({ name, pods }) => {
-    for (const { name: driver, allocatable } of snapshot.csiNode(name)?.spec.drivers ?? []) {
+    const installed = snapshot.csiNode(name)?.spec.drivers ?? [];
+    const missing = required.find((driver) => installed.every((each) => each.name !== driver));
+    if (missing !== undefined)
+      return { reasons: [`${missing} CSI driver is not installed on the node`], resolvable: true };
+    for (const { name: driver, allocatable } of installed) {
       const own = needed.get(driver);
       if (own === undefined || allocatable?.count === undefined) continue;
       const present = [

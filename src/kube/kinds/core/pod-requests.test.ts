@@ -1,20 +1,25 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Container, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { Container, PodSpec, PodStatus } from "#kube/kinds/types/core-v1.d.ts";
 import {
   formatQuantities,
   isResizing,
+  peakOf,
   podLimits,
   podRequests,
   newQosClass,
   qosClassOf,
-  withOccupiedResources,
+  resizeStages,
 } from "./pod-requests.ts";
 
 type Amounts = Record<string, string>;
 
 function container(requests: Amounts, limits: Amounts = {}): Container {
   return { name: "c", resources: { requests, limits } };
+}
+
+function occupied(spec: PodSpec, status: PodStatus, totalOf = podRequests): Amounts {
+  return formatQuantities(peakOf(resizeStages(spec, status).map(totalOf)));
 }
 
 test("an init container runs beside the sidecars before it, and containers beside all of them", () => {
@@ -72,8 +77,29 @@ test("a pod whose pod-level requests were lowered occupies the old amount until 
   const spec = { resources: { requests: { cpu: "1" } }, containers: [container({})] };
   const reporting = (cpu: string) => ({ containerStatuses: [], resources: { requests: { cpu } } });
   assert.equal(isResizing({ spec, status: reporting("2") }), true);
-  assert.deepEqual(formatQuantities(podRequests(withOccupiedResources(spec, reporting("2")))), { cpu: "2" });
+  assert.deepEqual(occupied(spec, reporting("2")), { cpu: "2" });
   assert.equal(isResizing({ spec, status: reporting("1") }), false);
+});
+
+test("during a resize, a pod occupies the largest of its totals, and not of each container's amounts", () => {
+  const amounts = (cpu: string) => ({ requests: { cpu }, limits: { cpu } });
+  const asking = (...cpus: string[]) => ({
+    containers: cpus.map((cpu, at) => ({ name: `c${at}`, resources: amounts(cpu) })),
+  });
+  const containerStatuses = ["2", "1"].map((cpu, at) => ({
+    name: `c${at}`,
+    allocatedResources: { cpu },
+    resources: amounts(cpu),
+  }));
+  const status = { containerStatuses } as unknown as PodStatus;
+  const conditions = [{ type: "PodResizePending", status: "True", reason: "Infeasible" }];
+  for (const totalOf of [podRequests, podLimits]) {
+    assert.deepEqual(occupied(asking("1", "2"), status, totalOf), { cpu: "3" });
+    assert.deepEqual(occupied(asking("1", "4"), status, totalOf), { cpu: "5" });
+    assert.deepEqual(occupied(asking("1", "4"), { ...status, conditions }, totalOf), { cpu: "3" });
+    // A container without a status counts with its desired amount in each total.
+    assert.deepEqual(occupied(asking("1", "1", "1"), status, totalOf), { cpu: "4" });
+  }
 });
 
 test("the work for a pod's totals grows linearly with its init containers", () => {

@@ -10,6 +10,7 @@ export type Quantities = Map<string, Quantity>;
 export type WithResources = Pick<Container, "resources">;
 
 type Field = "requests" | "limits";
+type Resources = NonNullable<Container["resources"]>;
 type ResourceList = Record<string, string>;
 /** What the kubelet reports about the resources of a container or a pod. */
 type Report = Pick<ContainerStatus, "resources" | "allocatedResources">;
@@ -84,27 +85,45 @@ export function newQosClass(spec: PodSpec): QosClass {
 }
 
 /**
- * Returns the spec with the resources that the pod occupies during a resize: the largest of the desired, allocated and
- * actual amounts. An infeasible resize is never applied, so its desired amounts do not count.
+ * Returns the spec with the desired, the allocated and the actual resources of its containers. During a resize, a pod
+ * occupies the largest of their totals. An infeasible resize is never applied, so its desired amounts do not count.
  */
-export function withOccupiedResources(spec: PodSpec, status: PodStatus | undefined): PodSpec {
-  if (status?.containerStatuses === undefined) return spec;
+export function resizeStages(spec: PodSpec, status: PodStatus | undefined): PodSpec[] {
+  if (status?.containerStatuses === undefined) return [spec];
   const isInfeasible = status.conditions?.some(
     ({ type, reason }) => type === "PodResizePending" && reason === "Infeasible",
   );
-  const occupied = <T extends WithResources>(owner: T, report: Report | undefined): T => {
-    if (report?.resources === undefined) return owner;
-    const desired = isInfeasible ? undefined : owner.resources;
-    const requests = largest(desired?.requests, report.allocatedResources, report.resources.requests);
-    const limits = largest(desired?.limits, report.resources.limits);
-    return { ...owner, resources: { ...owner.resources, requests, limits } };
+  const desiredOf = ({ resources = {} }: WithResources): Resources => (isInfeasible ? {} : resources);
+  const podLevel = hasPodLevelResources(spec) &&
+    status.resources && {
+      resources: {
+        requests: largest(desiredOf(spec).requests, status.allocatedResources, status.resources.requests),
+        limits: largest(desiredOf(spec).limits, status.resources.limits),
+      },
+    };
+  // Each stage inherits what the kubelet does not report from the stage before it.
+  const stage = (reported: (report: Report) => Resources): PodSpec => {
+    const atStage = (container: Container): Container => ({
+      ...container,
+      resources: { ...desiredOf(container), ...reported(reportOn(container, status) ?? {}) },
+    });
+    const containers = spec.containers.map(atStage);
+    return { ...spec, ...podLevel, containers, initContainers: spec.initContainers?.map(atStage) ?? [] };
   };
-  const ofContainer = (container: Container): Container => occupied(container, reportOn(container, status));
-  return {
-    ...(hasPodLevelResources(spec) ? occupied(spec, status) : spec),
-    containers: spec.containers.map(ofContainer),
-    ...(spec.initContainers && { initContainers: spec.initContainers.map(ofContainer) }),
-  };
+  const allocated = ({ allocatedResources: requests }: Report): Resources => (requests ? { requests } : {});
+  return [
+    stage(() => ({})),
+    stage(allocated),
+    stage((report) => ({ ...allocated(report), ...report.resources })),
+  ];
+}
+
+/** Returns the largest amount of each resource. */
+export function peakOf(totals: readonly Quantities[]): Quantities {
+  const peak: Quantities = new Map();
+  for (const [name, amount] of totals.flatMap((each) => [...each]))
+    if (!peak.has(name) || amount.nano > peak.get(name)!.nano) peak.set(name, amount);
+  return peak;
 }
 
 /** True if any reported requests differ from the spec. It runs on each pod update, so it parses nothing. */
@@ -113,8 +132,7 @@ export function isResizing({ spec, status }: { spec: PodSpec; status?: PodStatus
   const differs = (owner: WithResources, report: Report | undefined): boolean => {
     const desired = owner.resources?.requests ?? {};
     const { resources, allocatedResources = desired } = report ?? {};
-    if (resources === undefined) return false;
-    return !deepEqual(desired, resources.requests ?? {}) || !deepEqual(desired, allocatedResources);
+    return !deepEqual(desired, allocatedResources) || !deepEqual(desired, resources?.requests ?? desired);
   };
   return (
     (hasPodLevelResources(spec) && differs(spec, status)) ||

@@ -13,7 +13,8 @@ import type {
 import type { KubeObject } from "../object.ts";
 import {
   hasPodLevelResources,
-  withOccupiedResources,
+  resizeStages,
+  peakOf,
   podLimits,
   podRequests,
   qosClassOf,
@@ -121,8 +122,8 @@ const podEvaluator: QuotaEvaluator = {
     if (spec === undefined || status?.phase === "Failed" || status?.phase === "Succeeded") return used;
     if (nowMs > chargedUntilMs(object)) return used;
     used.set("pods", one);
-    const occupied = withOccupiedResources(spec, status);
-    addComputeUsage(used, podRequests(occupied), podLimits(occupied));
+    const stages = resizeStages(spec, status);
+    addComputeUsage(used, peakOf(stages.map(podRequests)), peakOf(stages.map(podLimits)));
     return used;
   },
   inScope: podInScope,
