@@ -6,6 +6,7 @@ import { generateKeyPair, X509Certificate } from "node:crypto";
 import { promisify } from "node:util";
 import * as v from "valibot";
 import { earliestTimeMs } from "#cluster/state/clock-problems.ts";
+import { isSameKey } from "#lib/tls/same-key.ts";
 import { createAuthority, crossSign } from "./certificates.ts";
 
 export const keyAndCertificateSchema = v.object({ key: v.string(), certificate: v.string() });

@@ -7,6 +7,7 @@ import { type Block, parsePemBlocks } from "#kube/kinds/core/key-pair.ts";
 import { type FieldError, invalid, required, tooLong } from "#kube/kinds/field-error.ts";
 import type { PodCertificateRequest } from "#kube/kinds/types/certificates-v1.d.ts";
 import { type Certificate, nameTags, parseDerCertificate } from "#lib/tls/certificate.ts";
+import { isSameKey } from "#lib/tls/same-key.ts";
 import { keyOfStub } from "./signing-requests.ts";
 
 const chainPath = "status.certificateChain";
@@ -48,10 +49,8 @@ function certificateOf({ content }: Block): Certificate | undefined {
 }
 
 function hasRequestedKey({ x509 }: Certificate, { spec }: PodCertificateRequest): boolean {
-  // For keys of different types, `KeyObject.equals` leaves an error in OpenSSL's queue, which fails an unrelated TLS connection.
-  const format = { type: "spki", format: "der" } as const;
   try {
-    return x509.publicKey.export(format).equals(keyOfStub(spec.stubPKCS10Request).export(format));
+    return isSameKey(x509.publicKey, keyOfStub(spec.stubPKCS10Request));
   } catch {
     // OpenSSL decodes a certificate's key on first use.
     return false;

@@ -10,6 +10,7 @@ import { sign, verify, X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { ByteReader, ByteWriter } from "#datastore/store/bytes.ts";
 import { splitBundle } from "#lib/tls/credentials.ts";
+import { isSameKey } from "#lib/tls/same-key.ts";
 import type { PeerTls } from "../types.ts";
 import type { Revocations } from "./revocations.ts";
 
@@ -85,7 +86,7 @@ export class PeerTrust {
   #presentCertificate(socket: TLSSocket, connection: Connection): void {
     if (socket.destroyed || connection.send === undefined) return;
     const own = new X509Certificate(this.#tls.cert);
-    const hasSameKey = own.publicKey.equals(connection.own.publicKey);
+    const hasSameKey = isSameKey(own.publicKey, connection.own.publicKey);
     if (hasSameKey && this.#issuerOf(own) === this.#issuerOf(connection.own)) return;
     connection.own = own;
     const signature = sign("sha256", challengeFor(socket, own), this.#tls.key);
