@@ -3,6 +3,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { setImmediate } from "node:timers/promises";
+import { ownedBy } from "#kube/kinds/resource/claim-consumers.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
 
@@ -94,4 +95,46 @@ test("a watch reports every quota that one write changes, in replayed and live e
   await api.close();
   const events = await text(body as AsyncIterable<Uint8Array>);
   assert.deepEqual(events.match(/(?<="name":")\w/g), ["a", "b", "a", "b"]);
+});
+
+test("a quota does not limit Events or reviews, which the controller never counts", async (t) => {
+  const { send } = await start(t, "configmaps", { a: "1" });
+  const names = ["events", "events.events.k8s.io", "localsubjectaccessreviews.authorization.k8s.io"];
+  const hard = Object.fromEntries(names.map((name) => [`count/${name}`, "0"]));
+  await send("PATCH", `${path}/resourcequotas/a/status`, { status: { hard } });
+  const responses = [
+    await send("POST", `${path}/events`, {
+      metadata: { name: "e" },
+      involvedObject: { namespace: "default" },
+    }),
+    await send("POST", "/apis/authorization.k8s.io/v1/namespaces/default/localsubjectaccessreviews", {
+      spec: { user: "u", resourceAttributes: { namespace: "default" } },
+    }),
+  ];
+  assert.deepEqual(
+    responses.map(({ status }) => status),
+    [201, 201],
+  );
+});
+
+test("a second extended resource claim of a pod is charged, whatever its name", async (t) => {
+  const resource = "requests.deviceclass.resource.kubernetes.io/gpu";
+  const { count, send, used } = await start(t, resource, { a: "1" });
+  await count();
+  await send("POST", `${path}/serviceaccounts`, { metadata: { name: "default" } });
+  const limits = { "deviceclass.resource.kubernetes.io/gpu": "1" };
+  const { body: pod } = await send("POST", `${path}/pods`, {
+    metadata: { name: "p" },
+    spec: { containers: [{ name: "c", image: "i", resources: { limits } }] },
+  });
+  const annotations = { "resource.kubernetes.io/extended-resource-claim": "true" };
+  const create = (name: string) =>
+    send("POST", "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims", {
+      metadata: { name, annotations, ownerReferences: ownedBy(pod) },
+      spec: { devices: { requests: [{ name: "r", exactly: { deviceClassName: "gpu" } }] } },
+    });
+  assert.deepEqual(
+    [(await create("b")).status, (await create("a")).status, await used("a")],
+    [201, 403, "1"],
+  );
 });

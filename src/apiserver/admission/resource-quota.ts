@@ -43,6 +43,11 @@ export function resourceQuota(options: {
       const evaluator = quotaEvaluatorOf(resource.kind.group, resource.kind.plural, {
         deviceClass: (name) => cachedObject(registry, "resource.k8s.io", "deviceclasses", "", name),
         pod: (...key) => cachedObject(registry, "", "pods", ...key),
+        claims: () =>
+          storedOf(registry.builtIn("resource.k8s.io", "resourceclaims"))
+            .cache.list(namespace)
+            .map((each) => each.decode()),
+        nowMs: clock.nowMs(),
       });
       if (!changesUsage(evaluator, request, object)) return;
       if (!request.dryRun) await waitForInitialStatus(cache, namespace, evaluator, clock, statusTimeoutMs);

@@ -322,7 +322,7 @@ export function* retryAfter(delayMs: number): Plan {
 }
 
 /** Polls for a change that no trigger reports. The delay grows with the object's age, like upstream's backoff. */
-export function* requeueWithAgeBackoff({ metadata }: KubeObject, nowMs: number): Plan {
+export function* requeueWithAgeBackoff({ metadata }: KubeObject, nowMs: number, maxMs = 1_000_000): Plan {
   const ageMs = nowMs - Date.parse(metadata.creationTimestamp ?? "");
-  yield* requeueAfter(Math.min(Math.max(ageMs || 0, 1000), 1_000_000));
+  yield* requeueAfter(Math.min(Math.max(ageMs || 0, 1000), maxMs));
 }

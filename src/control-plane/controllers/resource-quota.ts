@@ -7,7 +7,13 @@
 import { toError } from "#lib/base/errors.ts";
 import type { Quantities } from "#kube/kinds/core/pod-requests.ts";
 import { addQuantities, compareQuantities, formatQuantity, zeroQuantity } from "#kube/kinds/quantity.ts";
-import { chargedUntilMs, quotaEvaluatorOf, quotaScopes } from "#kube/kinds/core/quota-usage.ts";
+import {
+  chargedUntilMs,
+  countNameOf,
+  ignoredQuotaNames,
+  quotaEvaluatorOf,
+  quotaScopes,
+} from "#kube/kinds/core/quota-usage.ts";
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import {
   deviceClasses,
@@ -37,6 +43,7 @@ const kindsWithMutableUsage = new Set(["Pod", "Service", "PersistentVolumeClaim"
 const extendedResourceConsumers: readonly Resource[] = [pods, resourceClaims];
 /** The recount interval while the cache lags. An object that is created and deleted meanwhile may never be cached. */
 const recountIntervalMs = 5000;
+const maxUnservedIntervalMs = 300_000;
 
 type Amounts = Record<string, string>;
 
@@ -64,7 +71,7 @@ export function* planQuota(view: View, key: string, nowMs: number): Plan {
   let failure: Error | undefined;
   const others = view
     .resources()
-    .filter((each) => !extendedResourceConsumers.some((one) => isSameResource(one, each)));
+    .filter((each) => each.namespaced && !extendedResourceConsumers.some((one) => isSameResource(one, each)));
   for (const resources of [extendedResourceConsumers, ...others.map((each) => [each])]) {
     try {
       Object.assign(used, yield* recount(view, quota, resources, nowMs));
@@ -75,16 +82,26 @@ export function* planQuota(view: View, key: string, nowMs: number): Plan {
   }
   const status = { hard, used };
   if (!equal(quota.status, status)) yield* updateStatus(resourceQuotas, { ...quota, status });
-  if (failure !== undefined) throw failure;
-  // No trigger fires when a resource starts to be served.
-  if (Object.keys(hard).some((each) => each.startsWith("count/") && !(each in used)))
-    yield* requeueWithAgeBackoff(quota, nowMs);
+  // No trigger fires when a resource starts to be served, or is served again.
+  if (namesUnservedResource(hard, view)) yield* requeueWithAgeBackoff(quota, nowMs, maxUnservedIntervalMs);
   const chargeEndsMs = view
     .list(pods, namespace)
     .map(chargedUntilMs)
     .filter((each) => each >= nowMs);
   const nextMs = Math.min(...chargeEndsMs);
   if (nextMs < Infinity) yield* requeueAfter(nextMs - nowMs + 1);
+  if (failure !== undefined) throw failure;
+}
+
+function namesUnservedResource(hard: Amounts, view: View): boolean {
+  const served = new Set(
+    [...extendedResourceConsumers, ...view.resources()].map(({ group, plural }) =>
+      countNameOf(group, plural),
+    ),
+  );
+  return Object.keys(hard).some(
+    (name) => name.startsWith("count/") && !served.has(name) && !ignoredQuotaNames.has(name),
+  );
 }
 
 /** Returns the total usage of these resources by quota name, or an empty map if the cache agrees with the status. */
@@ -101,6 +118,8 @@ function* recount(
     const evaluator = quotaEvaluatorOf(resource.group, resource.plural, {
       deviceClass: (name) => view.get(deviceClasses, undefined, name),
       pod: (...key) => view.get(pods, ...key),
+      claims: () => view.list(resourceClaims, namespace),
+      nowMs,
     });
     const names = limited.filter((each) => evaluator.matches(each));
     const usagesOf = (objects: KubeObject[]): Quantities[] =>

@@ -69,7 +69,8 @@ export function quotaEvaluatorOf(group: string, plural: string, lookup: QuotaLoo
     return {
       countsUpdates: true,
       matches: isClaimQuotaResource,
-      usage: (claim) => claimUsage(claim as ResourceClaim, lookup),
+      usage: (claim) =>
+        claimUsage(claim as ResourceClaim, lookup, (pod) => podEvaluator.usage(pod, lookup.nowMs)),
     };
   return countEvaluator(group, plural);
 }
@@ -84,8 +85,20 @@ const countedByName: ReadonlySet<string> = new Set([
 
 const one = parseQuantity("1");
 
+/** The controller does not count these resources, so a quota on them would reject every request. */
+export const ignoredQuotaNames: ReadonlySet<string> = new Set([
+  "count/events",
+  "count/events.events.k8s.io",
+  "count/bindings",
+  "count/localsubjectaccessreviews.authorization.k8s.io",
+]);
+
+export function countNameOf(group: string, plural: string): string {
+  return `count/${group === "" ? plural : `${plural}.${group}`}`;
+}
+
 function countEvaluator(group: string, plural: string): QuotaEvaluator {
-  const names = [`count/${group === "" ? plural : `${plural}.${group}`}`];
+  const names = [countNameOf(group, plural)].filter((name) => !ignoredQuotaNames.has(name));
   if (group === "" && countedByName.has(plural)) names.push(plural);
   return {
     countsUpdates: false,

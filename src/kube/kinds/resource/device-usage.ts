@@ -4,10 +4,9 @@
  */
 import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
 import type { DeviceClass } from "#kube/kinds/types/resource-v1.d.ts";
-import { podRequests } from "../core/pod-requests.ts";
 import type { Quantities } from "../core/pod-requests.ts";
 import { isExtendedResource } from "../core/resource-names.ts";
-import type { KubeObject } from "../object.ts";
+import type { KubeObject, OwnerReference } from "../object.ts";
 import { parseQuantity, quantityValue } from "../quantity.ts";
 import { maxDevicesPerClaim, requestAlternatives } from "./claim-spec.ts";
 import { classResourcePrefix, extendedClaimAnnotation, owningPod } from "./claim-consumers.ts";
@@ -17,6 +16,8 @@ import type { ResourceClaim } from "./types.ts";
 export interface QuotaLookup {
   deviceClass(name: string): KubeObject | undefined;
   pod(namespace: string, name: string): KubeObject | undefined;
+  claims(namespace: string): KubeObject[];
+  nowMs: number;
 }
 
 const claimCount = "count/resourceclaims.resource.k8s.io";
@@ -32,7 +33,12 @@ export function isClaimQuotaResource(name: string): boolean {
   return isRequest || name === claimCount || name.endsWith(deviceClassSuffix);
 }
 
-export function claimUsage(claim: ResourceClaim, lookup: QuotaLookup): Quantities {
+/** `podUsage` returns what a pod is charged, which its extended resource claim is not charged again. */
+export function claimUsage(
+  claim: ResourceClaim,
+  lookup: QuotaLookup,
+  podUsage: (pod: KubeObject) => Quantities,
+): Quantities {
   const counts = new Map([[claimCount, 1]]);
   const add = (name: string, count: number) => counts.set(name, Math.max(0, (counts.get(name) ?? 0) + count));
   for (const request of claim.spec.devices.requests ?? [])
@@ -46,21 +52,31 @@ export function claimUsage(claim: ResourceClaim, lookup: QuotaLookup): Quantitie
       add(`requests.${classResourcePrefix}${className}`, maxCount);
       if (resource !== undefined) add(`requests.${resource}`, maxCount);
     }
-  for (const [name, amount] of chargedToPod(claim, lookup))
-    if (counts.has(`requests.${name}`)) add(`requests.${name}`, -quantityValue(amount));
+  const pod = payingPod(claim, lookup);
+  for (const [name, amount] of pod ? podUsage(pod) : [])
+    if (counts.has(name)) add(name, -quantityValue(amount));
   return new Map(counts.entries().map(([name, count]) => [name, parseQuantity(count)]));
 }
 
 /**
- * For a pod's extended resource claim, returns the requests already charged to the pod, so that they are not counted
- * twice.
+ * Returns the pod whose extended resource claim this is. Users can write such claims too, so a pod pays for only one:
+ * the claim in its status, or else its oldest. A claim that is not stored yet is the newest.
  */
-function chargedToPod(claim: ResourceClaim, lookup: QuotaLookup): Quantities {
-  const { namespace = "", name, annotations } = claim.metadata;
-  const owner = annotations?.[extendedClaimAnnotation] === "true" ? owningPod(claim) : undefined;
-  const { metadata, spec, status } = ((owner && lookup.pod(namespace, owner.name)) ?? {}) as Pod;
-  const claimName = status?.extendedResourceClaimStatus?.resourceClaimName ?? name;
-  return spec !== undefined && metadata?.uid === owner?.uid && claimName === name
-    ? podRequests(spec)
-    : new Map();
+function payingPod(claim: ResourceClaim, lookup: QuotaLookup): KubeObject | undefined {
+  const { namespace = "", name } = claim.metadata;
+  const owner = extendedClaimOwner(claim);
+  const pod = owner && lookup.pod(namespace, owner.name);
+  if (pod === undefined || pod.metadata.uid !== owner?.uid) return undefined;
+  const ageOrder = ({ metadata }: KubeObject) => `${metadata.creationTimestamp} ${metadata.name}`;
+  const paidName =
+    (pod as Pod).status?.extendedResourceClaimStatus?.resourceClaimName ??
+    lookup
+      .claims(namespace)
+      .filter((each) => extendedClaimOwner(each)?.uid === pod.metadata.uid)
+      .sort((a, b) => (ageOrder(a) < ageOrder(b) ? -1 : 1))[0]?.metadata.name;
+  return (paidName ?? name) === name ? pod : undefined;
+}
+
+function extendedClaimOwner(claim: KubeObject): OwnerReference | undefined {
+  return claim.metadata.annotations?.[extendedClaimAnnotation] === "true" ? owningPod(claim) : undefined;
 }
