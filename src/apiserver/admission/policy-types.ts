@@ -24,7 +24,7 @@ import type {
 
 type Policy = ValidatingAdmissionPolicy & { spec: ValidatingAdmissionPolicySpec };
 
-/** Upstream's limit on the number of kinds to check. */
+/** As in upstream, checking ends with the first rule that names this many kinds. */
 const maxKinds = 10;
 /** Fields nested deeper than this are dynamically typed, which bounds recursive schemas. */
 const maxDepth = 12;
@@ -52,20 +52,24 @@ export function policyTypeWarnings(registry: ResourceRegistry, policy: KubeObjec
   return warnings;
 }
 
-/** Returns the resources that the rules name explicitly. Rules with wildcards give no type information. */
+/** Returns the resources that the rules name explicitly. A wildcard group or version gives no type information. */
 function kindsOf(registry: ResourceRegistry, { matchConstraints }: Policy["spec"]): Resource[] {
-  const found = new Set<Resource>();
-  for (const rule of matchConstraints?.resourceRules ?? []) {
-    const { apiGroups = [], apiVersions = [], resources = [] } = rule;
-    if ([...apiGroups, ...apiVersions, ...resources].some((each) => each.includes("*"))) continue;
-    for (const group of apiGroups)
-      for (const version of apiVersions)
-        for (const plural of resources) {
-          const resource = registry.find(group, version, plural);
-          if (resource !== undefined && found.size < maxKinds) found.add(resource);
-        }
+  const found: Resource[] = [];
+  for (const { apiGroups = [], apiVersions = [], resources = [] } of matchConstraints?.resourceRules ?? []) {
+    if ([...apiGroups, ...apiVersions].some((each) => each.includes("*"))) continue;
+    const named = apiGroups
+      .toSorted()
+      .flatMap((group) =>
+        apiVersions
+          .toSorted()
+          .flatMap((version) =>
+            resources.toSorted().flatMap((plural) => registry.find(group, version, plural) ?? []),
+          ),
+      );
+    found.push(...named.slice(0, maxKinds));
+    if (named.length >= maxKinds) break;
   }
-  return [...found];
+  return [...new Set(found)];
 }
 
 function formatGvk({ kind: { group, version, kind } }: Resource): string {
@@ -90,7 +94,9 @@ function environmentOf(
 
 function typeOf({ kind, schema }: Resource): Type {
   const rootSchema = schema ?? findSchema(kind.schemaName);
-  return (rootSchema && declaredType(inlineReferences(rootSchema, 0), true, kind.kind)?.type) ?? dynType;
+  return (
+    (rootSchema && declaredType(inlineReferences(rootSchema, 0), true, kind.kind, dynType)?.type) ?? dynType
+  );
 }
 
 /** Inlines schema references. A field without a single type becomes dynamically typed. */
@@ -104,16 +110,19 @@ function inlineReferences(schema: Schema, depth: number): Schema {
       ? dynamicSchema
       : { type: "array", items: inlineReferences(resolved.items, depth + 1) };
   if (resolved.type !== "object") return resolved.type === undefined ? dynamicSchema : resolved;
-  if (resolved["x-kubernetes-preserve-unknown-fields"] === true) return dynamicSchema;
   if (typeof resolved.additionalProperties === "object")
     return {
       type: "object",
       additionalProperties: inlineReferences(resolved.additionalProperties, depth + 1),
     };
-  if (resolved.properties === undefined) return dynamicSchema;
-  const properties = Object.entries(resolved.properties).map(([key, each]): [string, Schema] => [
+  if (Object.keys(resolved.properties ?? {}).length === 0) return dynamicSchema;
+  const properties = Object.entries(resolved.properties ?? {}).map(([key, each]): [string, Schema] => [
     key,
     inlineReferences(each, depth + 1),
   ]);
-  return { type: "object", properties: Object.fromEntries(properties) };
+  return {
+    type: "object",
+    properties: Object.fromEntries(properties),
+    "x-kubernetes-preserve-unknown-fields": resolved["x-kubernetes-preserve-unknown-fields"] === true,
+  };
 }

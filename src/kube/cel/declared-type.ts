@@ -31,23 +31,27 @@ const fixedTypes = new Map([
   ["string/date-time", scalar("timestamp", 32, 21)],
 ]);
 
-/** Returns undefined if rules cannot access the value. Object types are named by their path, starting with `name`. */
+/**
+ * Returns undefined if rules cannot access the value. Object types are named by their path, starting with `name`.
+ * Preserved unknown fields have the type `unknownType`, and cannot be accessed without it.
+ */
 export function declaredType(
   schema: Schema,
   isResourceRoot?: boolean,
   name = "selfType",
+  unknownType?: Type,
 ): DeclaredType | undefined {
   const { type, format, items, additionalProperties: values } = schema;
   // A code point takes up to four bytes.
   const textBytes = limit(schema.maxLength, 4);
   if (schema["x-kubernetes-int-or-string"] === true) return scalar("dyn", textBytes ?? contentBytes, 1);
   if (type === "array") {
-    const element = items && declaredType(items, undefined, `${name}.@idx`);
+    const element = items && declaredType(items, undefined, `${name}.@idx`, unknownType);
     return element && collection(typeNamed("list", element.type), element, schema.maxItems, 1);
   }
   if (type === "object") {
-    if (typeof values !== "object") return declaredObject(schema, isResourceRoot, name);
-    const element = declaredType(values, undefined, `${name}.@elem`);
+    if (typeof values !== "object") return declaredObject(schema, isResourceRoot, name, unknownType);
+    const element = declaredType(values, undefined, `${name}.@elem`, unknownType);
     if (element === undefined) return undefined;
     const map = collection(typeNamed("map", stringType, element.type), element, schema.maxProperties, 6);
     return { ...map, key: { maxSize: 0 } };
@@ -99,19 +103,26 @@ export function propertiesOf(
     : { ...properties, ...resourceProperties(metadata) };
 }
 
-function declaredObject(schema: Schema, isResourceRoot: boolean | undefined, name: string): DeclaredType {
+function declaredObject(
+  schema: Schema,
+  isResourceRoot: boolean | undefined,
+  name: string,
+  unknownType: Type | undefined,
+): DeclaredType {
   const required = new Set(schema.required);
   const fields = new Map<string, DeclaredType>();
   let minBytes = 2;
   for (const [key, property] of Object.entries(propertiesOf(schema, isResourceRoot))) {
     const escaped = escapeName(key);
-    const declared = declaredType(property, undefined, `${name}.${escaped ?? key}`);
+    const declared = declaredType(property, undefined, `${name}.${escaped ?? key}`, unknownType);
     if (declared === undefined) continue;
     if (escaped !== undefined) fields.set(escaped, declared);
     // A member needs two quotes, a colon and a comma.
     if (required.has(key) && property.default === undefined) minBytes += key.length + declared.minBytes + 4;
   }
-  const field = (word: string) => fields.get(reservedWords.has(word) ? `__${word}__` : word)?.type;
+  const fallback = schema["x-kubernetes-preserve-unknown-fields"] === true ? unknownType : undefined;
+  const field = (word: string) =>
+    fields.get(reservedWords.has(word) ? `__${word}__` : word)?.type ?? fallback;
   return { type: { name, parameters: [], field }, fields, maxSize: 0, minBytes };
 }
 
