@@ -22,10 +22,10 @@ export function isImageId(image: string): boolean {
   return /^(sha256:)?[0-9a-f]{64}$/.test(image);
 }
 
-/** Returns the registry host of a reference, which selects the credentials. */
+/** Returns the registry host of a reference, which selects the credentials. Only a host can have uppercase letters. */
 export function registryOf(image: string): string {
   const first = image.split("/")[0]!;
-  return image.includes("/") && (/[.:]/.test(first) || first === "localhost") ? first : "docker.io";
+  return image.includes("/") && (/[.:A-Z]/.test(first) || first === "localhost") ? first : "docker.io";
 }
 
 /** Returns the full name without tag and digest: "docker.io/library/busybox" for "busybox:1". */

@@ -18,7 +18,7 @@ import type { Login } from "./logins.ts";
 import { readProviders } from "./provider-config.ts";
 import type { Provider } from "./provider-config.ts";
 
-type Context = Pick<AgentContext, "client" | "clock" | "tokens">;
+type Context = Pick<AgentContext, "client" | "clock" | "logger" | "tokens">;
 
 /** The identity on whose behalf a plugin is called: the node or a service account. */
 interface Requester {
@@ -45,17 +45,28 @@ export class CredentialProviders {
 
   /**
    * Never rejects, because a pull may succeed without credentials. `onProblem` is called for each plugin that fails.
+   * The pod's author can read its message, so the cause is only logged: a plugin may print the node's secrets.
    */
   async loginsFor(image: string, pod: Pod, onProblem: (message: string) => void): Promise<Login[]> {
-    const attempt = <T>(subject: string, work: () => T[] | Promise<T[]>) =>
-      Promise.try(work).catch((error: unknown): T[] => {
-        onProblem(`${subject}: ${errorMessage(error)}`);
-        return [];
-      });
-    const providers = await attempt("credential providers", () => readProviders(this.#directory));
+    const { logger } = this.#context;
+    const providers = await Promise.try(readProviders, this.#directory).catch((error: unknown) => {
+      logger.warn("failed to read the credential provider configuration", { error: errorMessage(error) });
+      return [];
+    });
     const logins = providers
       .filter(({ matchImages }) => matches(image, matchImages))
-      .map((each) => attempt(`credential provider ${each.name}`, () => this.#loginsOf(each, image, pod)));
+      .map((provider) =>
+        this.#loginsOf(provider, image, pod).catch((error: unknown) => {
+          const { name } = provider;
+          logger.warn("failed to get credentials from a provider", {
+            name,
+            image,
+            error: errorMessage(error),
+          });
+          onProblem(`credential provider ${name} failed; see the node's log`);
+          return [];
+        }),
+      );
     return (await Promise.all(logins)).flat();
   }
 

@@ -89,7 +89,7 @@ test("an image from an interrupted pull is not mistaken for a preloaded image", 
   );
 });
 
-test("a provider receives the pod's token, its response is cached, and its failures are reported", async (t) => {
+test("a provider receives the pod's token, its response is cached, and the details of its failures are only logged", async (t) => {
   const directory = tempDir(t);
   const [clock, api] = [new SimulatedClock(), new TestApi()];
   api.put("serviceaccounts", {
@@ -128,8 +128,12 @@ test("a provider receives the pod's token, its response is cached, and its failu
       JSON.stringify({ apiVersion: "kubelet.config.k8s.io/v1", kind: "CredentialProviderConfig", providers }),
     );
   configure(list);
+  const logged: string[] = [];
+  const warn = (_message: string, fields?: Record<string, unknown>) =>
+    void logged.push(String(fields?.["error"]));
+  const logger = { debug() {}, info() {}, warn, error() {} };
   const providers = new CredentialProviders(
-    { client: api.client, clock, tokens: { get: async () => "TOKEN" } as unknown as TokenManager },
+    { client: api.client, clock, logger, tokens: { get: async () => "TOKEN" } as unknown as TokenManager },
     directory,
   );
   const problems: string[] = [];
@@ -160,16 +164,15 @@ test("a provider receives the pod's token, its response is cached, and its failu
   for (const path of [directory, join(directory, "bin"), join(directory, "bin/good")]) {
     chmodSync(path, 0o757);
     assert.deepEqual(await getLogins("a.r.test/y:1"), []);
-    assert.ok(problems.pop()?.endsWith(`run "chmod o-w ${path}"`));
+    assert.ok(logged.pop()?.endsWith(`run "chmod o-w ${path}"`));
     chmodSync(path, 0o755);
   }
   assert.equal(requests().length, 2);
 
+  problems.length = 0;
   await getLogins("bad.test/x:1");
   configure([{ ...list[1], name: "../sh" }]);
   await getLogins("bad.test/x:1");
-  assert.match(
-    problems.join("\n"),
-    /^credential provider bad: error execing .*: 3 why\ncredential providers: .*a.json:1: providers\[0\].name/,
-  );
+  assert.deepEqual(problems, ["credential provider bad failed; see the node's log"]);
+  assert.match(logged.join("\n"), /^error execing .*: 3 why\n.*a.json:1: providers\[0\].name/);
 });
