@@ -262,6 +262,7 @@ class NodeAgent implements Agent {
     });
     void this.#workers.follow(this.#pods);
     void this.#pods.whenSynced().then(() => podSyncGate.markSynced());
+    void this.#pods.whenSynced().then(() => this.#context.hardware.expectPublishedDrivers());
   }
 
   shutDown(): Promise<void> {

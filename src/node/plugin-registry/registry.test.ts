@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { mkdir, mkdtemp, rm, symlink } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -47,6 +47,16 @@ test("a rejected plugin receives the reason, and a hanging plugin blocks no othe
     ],
   );
   assert.ok(!log.some((line) => line.startsWith("+")));
+});
+
+test("a symlink to a socket is registered, and other symlinks are skipped", async (t) => {
+  const { directory, log, registry, serve } = await setUp(t);
+  const plugin = await serve(".target.sock", {});
+  const links = { "a-loop": "a-loop", "b-dangling": "nothing", "c-directory": ".", "d.sock": ".target.sock" };
+  for (const [name, target] of Object.entries(links)) await symlink(target, join(directory, name));
+  registry.start();
+  await until(() => plugin.results.length === 1, "the registration result");
+  assert.deepEqual(log, [`+a ${directory}/d.sock`]);
 });
 
 async function setUp(t: TestContext) {

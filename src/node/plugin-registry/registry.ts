@@ -4,7 +4,7 @@
  */
 import { watch } from "node:fs";
 import type { FSWatcher } from "node:fs";
-import { lstat, mkdir, readdir } from "node:fs/promises";
+import { lstat, mkdir, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { errorMessage, ignoreErrorCodes } from "#lib/base/errors.ts";
@@ -89,7 +89,11 @@ export class PluginRegistry {
       if (name.startsWith(".")) continue;
       const path = join(directory, name);
       const stats = await lstat(path, { bigint: true }).catch(ignoreErrorCodes("ENOENT"));
-      if (stats?.isSocket() && found.size < maxSockets) found.set(path, `${stats.ino}/${stats.mtimeNs}`);
+      // A symlink may lead to a socket, but is not followed into a directory. A broken symlink is skipped.
+      const target = stats?.isSymbolicLink()
+        ? await stat(path, { bigint: true }).catch(() => undefined)
+        : stats;
+      if (target?.isSocket() && found.size < maxSockets) found.set(path, `${target.ino}/${target.mtimeNs}`);
       else if (stats?.isDirectory() && depth < maxDepth)
         await this.#walk(path, found, depth + 1).catch(ignoreErrorCodes("ENOENT"));
     }

@@ -1,4 +1,4 @@
-/** Connects to one instance of a DRA driver, and tracks the device health that it reports. */
+/** Connects to one instance of a DRA driver, and watches the device health that it reports. */
 import { backoffMs } from "#lib/base/backoff.ts";
 import type { Timer } from "#lib/base/ports.ts";
 import { methodOf, unixChannel } from "#lib/grpc/channel.ts";
@@ -9,49 +9,41 @@ import type { Plugin } from "#node/plugin-registry/handshake.ts";
 import { services } from "./plugin-grpc.ts";
 import type { ClaimedDevice } from "./checkpoint.ts";
 import type { HardwareContext } from "./context.ts";
-
-export interface Health {
-  health: string;
-  message?: string;
-}
-
-interface Report {
-  devices: {
-    device: { poolName: string; deviceName: string } | null;
-    health: string | number;
-    timeoutSeconds: string;
-    message: string;
-  }[];
-}
+import type { DraHealth, HealthReport } from "./dra-health.ts";
 
 /** The supported API versions, newest first. */
 export const driverServices = { "v1.DRAPlugin": services.driver, "v1beta1.DRAPlugin": services.olderDriver };
 
-/** The timeouts and the message limit match upstream's. */
+/** The timeouts match upstream's. */
 const callTimeoutMs = 45_000;
-const defaultHealthTtlMs = 30_000;
 const rewatchDelayMs = 5_000;
 const redialBackoff = { initialMs: 100, maxMs: rewatchDelayMs };
-const maxMessageBytes = 1024;
-const maxTimerMs = 2 ** 31 - 1;
 
 export class DraDriver {
+  readonly name: string;
   readonly #context: HardwareContext;
   readonly #service: ServiceName;
   readonly #healthService: ServiceName;
   readonly #channel: GrpcChannel;
-  /** Device health by POOL/DEVICE. */
-  #health = new Map<string, Health & { expiresAtMs: number }>();
+  readonly #health: DraHealth;
   #stopWatching: (() => void) | undefined;
   #rewatch: Timer | undefined;
   #redial: Timer | undefined;
-  #expiry: Timer | undefined;
+  /** The next connection is asked again, because the driver may have been upgraded. */
+  #lacksHealthService = false;
   #closed = false;
 
   /** @param onConnection is called when `isConnected` may have changed. */
-  constructor(context: HardwareContext, { endpoint, supportedVersions }: Plugin, onConnection: () => void) {
+  constructor(
+    context: HardwareContext,
+    { name, endpoint, supportedVersions }: Plugin,
+    health: DraHealth,
+    onConnection: () => void,
+  ) {
+    this.name = name;
     this.#context = context;
-    const [, service] = Object.entries(driverServices).find(([name]) => supportedVersions.includes(name))!;
+    this.#health = health;
+    const [, service] = Object.entries(driverServices).find(([each]) => supportedVersions.includes(each))!;
     this.#service = service;
     // The older service is tried even if it is not listed, because drivers did not have to list it.
     this.#healthService = supportedVersions.includes(services.driverHealth.name)
@@ -61,6 +53,7 @@ export class DraDriver {
       onConnectionChange: () => {
         if (this.#closed) return;
         if (!this.isConnected) this.#reconnect(0);
+        else if (this.#lacksHealthService) this.#watchHealth();
         onConnection();
       },
     });
@@ -71,11 +64,6 @@ export class DraDriver {
   /** The socket's existence is not enough, because a killed driver leaves it behind. */
   get isConnected(): boolean {
     return this.#channel.isConnected;
-  }
-
-  healthOf({ poolName, deviceName }: ClaimedDevice): Health | undefined {
-    const { expiresAtMs = 0, ...health } = this.#health.get(`${poolName}/${deviceName}`) ?? { health: "" };
-    return expiresAtMs > this.#context.clock.monotonicMs() ? health : undefined;
   }
 
   /** Prepares or unprepares a claim. Error messages match upstream's. */
@@ -105,7 +93,7 @@ export class DraDriver {
     this.#closed = true;
     this.#stopWatching?.();
     this.#rewatch?.cancel();
-    this.#expiry?.cancel();
+    this.#health.forget(this);
     this.#redial?.cancel();
     this.#channel.close();
   }
@@ -119,50 +107,18 @@ export class DraDriver {
   }
 
   #watchHealth(): void {
+    this.#lacksHealthService = false;
     const onEnd = (error: unknown) => {
-      if (this.#health.size > 0) this.#updateHealth({ devices: [] });
-      if (grpcCodeOf(error) !== "Unimplemented")
+      this.#health.forget(this);
+      this.#lacksHealthService = grpcCodeOf(error) === "Unimplemented";
+      if (!this.#lacksHealthService)
         this.#rewatch = this.#context.clock.setTimer(rewatchDelayMs, () => this.#watchHealth());
     };
     this.#stopWatching = this.#channel.watch(
       methodOf(this.#healthService, "NodeWatchResources"),
       {},
-      (report: Report) => this.#updateHealth(report),
+      (report: HealthReport) => this.#health.update(this, report),
       onEnd,
     );
   }
-
-  #updateHealth({ devices }: Report): void {
-    const nowMs = this.#context.clock.monotonicMs();
-    this.#health = new Map(
-      devices.map(({ device, health, timeoutSeconds, message }) => [
-        `${device?.poolName}/${device?.deviceName}`,
-        {
-          health: typeof health === "string" ? health : "Unknown",
-          ...(message && { message: truncate(message) }),
-          expiresAtMs: nowMs + (Math.max(0, Number(timeoutSeconds)) * 1000 || defaultHealthTtlMs),
-        },
-      ]),
-    );
-    this.#notify();
-  }
-
-  /** Reports a health change now, and again whenever an entry expires. */
-  #notify(): void {
-    const { clock } = this.#context;
-    this.#expiry?.cancel();
-    const remainingMs = this.#health
-      .values()
-      .map(({ expiresAtMs }) => expiresAtMs - clock.monotonicMs())
-      .reduce((min, each) => (each > 0 ? Math.min(min, each) : min), Infinity);
-    if (remainingMs < Infinity)
-      this.#expiry = clock.setTimer(Math.min(Math.ceil(remainingMs), maxTimerMs), () => this.#notify());
-    this.#context.onDevices();
-  }
-}
-
-/** The API's limit is in bytes, not characters. */
-function truncate(message: string): string {
-  const bytes = Buffer.from(message);
-  return bytes.length <= maxMessageBytes ? message : `${bytes.toString("utf8", 0, maxMessageBytes - 6)}...`;
 }

@@ -9,12 +9,14 @@ import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import { resourceSlices } from "#kube/kinds/resources.ts";
 import type { Plugin, PluginHandler } from "#node/plugin-registry/handshake.ts";
 import { DraDriver, driverServices } from "./dra-driver.ts";
+import { DraHealth } from "./dra-health.ts";
 import type { HardwareContext } from "./context.ts";
 
 /** How long a driver may be disconnected before its ResourceSlices are deleted. The value matches upstream's. */
 const wipeDelayMs = 30_000;
 
 export class DraDrivers implements PluginHandler {
+  readonly health: DraHealth;
   readonly #context: HardwareContext;
   readonly #api: { client: Client; nodeName: string };
   /** The driver instances, oldest first. */
@@ -24,7 +26,14 @@ export class DraDrivers implements PluginHandler {
   constructor(context: HardwareContext, api: { client: Client; nodeName: string }) {
     this.#context = context;
     this.#api = api;
+    this.health = new DraHealth(context);
     for (const name of context.state.drivers) this.#sync(name);
+  }
+
+  /** Deletes the driver's ResourceSlices unless it connects in time. */
+  expect(name: string): void {
+    this.#context.state.drivers.add(name);
+    this.#sync(name);
   }
 
   /** Returns the newest connected instance, or else the newest instance. */
@@ -44,9 +53,11 @@ export class DraDrivers implements PluginHandler {
 
   async register(plugin: Plugin): Promise<void> {
     this.#context.signal.throwIfAborted();
-    this.#instances.set(plugin, new DraDriver(this.#context, plugin, () => this.#sync(plugin.name)));
-    this.#context.state.drivers.add(plugin.name);
-    this.#sync(plugin.name);
+    this.#instances.set(
+      plugin,
+      new DraDriver(this.#context, plugin, this.health, () => this.#sync(plugin.name)),
+    );
+    this.expect(plugin.name);
     await this.#context.save();
   }
 

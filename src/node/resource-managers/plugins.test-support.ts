@@ -133,7 +133,7 @@ export interface FakeDriver extends PluginServer {
   calls: string[];
   /** The fields to return for every claim. */
   response: { error?: string };
-  setHealth(health: string, timeoutSeconds?: number): void;
+  setHealth(health: string, timeoutSeconds?: number, deviceName?: string): void;
 }
 
 /** Starts a driver that gives each claim the device `pool/one`, with the CDI name `cdiName`. */
@@ -170,8 +170,8 @@ export async function startDriver(
   return {
     calls,
     response,
-    setHealth(health, timeoutSeconds = 3600) {
-      report = { devices: [{ device, health, timeoutSeconds }] };
+    setHealth(health, timeoutSeconds = 3600, deviceName = device.deviceName) {
+      report = { devices: [{ device: { ...device, deviceName }, health, timeoutSeconds }] };
       for (const stream of streams) stream.write(report);
     },
     close: () => registrar.close().then(() => server.close()),

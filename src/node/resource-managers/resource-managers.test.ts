@@ -6,6 +6,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { container, podOf } from "#node/kubelet/plan/pod-fixture.test-support.ts";
+import { serveOnSocket } from "#node/plugin-registry/plugin-server.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
@@ -209,8 +210,57 @@ test("a DRA driver that lists the v1 health service reports through it, in which
   const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
   const supportedVersions = ["v1alpha1.DRAResourceHealth", "v1.DRAPlugin", "v1.DRAResourceHealth"];
   await hardware.drivers.register({ type: "", name, endpoint, supportedVersions });
-  const device = { poolName: "pool", deviceName: "one", requestNames: [], cdiDeviceIds: [] };
-  assert.deepEqual(await until(() => hardware.drivers.find(name)?.healthOf(device), "the report"), {
+  const device = { driver: name, poolName: "pool", deviceName: "one" };
+  assert.deepEqual(await until(() => hardware.drivers.health.of(device), "the report"), {
+    health: "Healthy",
+  });
+});
+
+test("a device keeps its health until its timeout, despite partial reports and a second instance", async (t) => {
+  const { hardware, kubeletDir, advance, stack } = await setUp(t);
+  const name = "dra.test";
+  const driver = stack.adopt(await startDriver(kubeletDir, name, "x.test/d=1"), (each) => each.close());
+  const plugin = {
+    type: "",
+    name,
+    endpoint: join(kubeletDir, "plugins", name, "dra.sock"),
+    supportedVersions: ["v1.DRAPlugin"],
+  };
+  const health = (deviceName: string) =>
+    hardware.drivers.health.of({ driver: name, poolName: "pool", deviceName })?.health;
+  driver.setHealth("Unhealthy", 0);
+  await hardware.drivers.register(plugin);
+  await until(() => health("one"), "the first report");
+  await advance(1000);
+  driver.setHealth("Healthy", 3600, "two");
+  await until(() => health("two"), "the second report");
+  const endpoint = join(kubeletDir, "silent.sock");
+  stack.adopt(await serveOnSocket(endpoint, services.driver, {}), (each) => each.close());
+  const older = hardware.drivers.find(name);
+  await hardware.drivers.register({ ...plugin, endpoint });
+  await until(() => hardware.drivers.find(name) !== older, "the second instance");
+  await advance(28_000);
+  assert.equal(health("one"), "Unhealthy");
+  await advance(2000);
+  assert.deepEqual([health("one"), health("two")], [undefined, "Healthy"]);
+  await hardware.drivers.deregister(plugin);
+  assert.equal(health("two"), undefined);
+});
+
+test("a DRA driver without a health service is asked again after it restarts", async (t) => {
+  const { hardware, kubeletDir, advance, stack } = await setUp(t);
+  const name = "dra.test";
+  // The kubelet asks for the older service, which this instance lacks.
+  const first = await startDriver(kubeletDir, name, "x.test/d=1", "v1.DRAPlugin", services.driverHealth);
+  const endpoint = join(kubeletDir, "plugins", name, "dra.sock");
+  await hardware.drivers.register({ type: "", name, endpoint, supportedVersions: ["v1.DRAPlugin"] });
+  await hardware.drivers.find(name)?.call("NodePrepareResources", { namespace: "shop", name: "c", uid: "c" });
+  await first.close();
+  await until(() => hardware.drivers.find(name)?.isConnected === false, "the disconnect");
+  stack.adopt(await startDriver(kubeletDir, name, "x.test/d=1"), (each) => each.close());
+  await advance(1000);
+  const device = { driver: name, poolName: "pool", deviceName: "one" };
+  assert.deepEqual(await until(() => hardware.drivers.health.of(device), "the report"), {
     health: "Healthy",
   });
 });

@@ -159,10 +159,7 @@ export class ResourceManagers {
       const entries = devices.map((device) => {
         const resourceID =
           device.cdiDeviceIds[0] ?? `${device.driver}/${device.poolName}/${device.deviceName}`;
-        return [
-          resourceID,
-          { resourceID, health: "Unknown", ...this.drivers.find(device.driver)?.healthOf(device) },
-        ] as const;
+        return [resourceID, { resourceID, health: "Unknown", ...this.drivers.health.of(device) }] as const;
       });
       return name && entries.length > 0 ? [{ name, resources: [...new Map(entries).values()] }] : [];
     });

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import type { AgentSettings } from "#node/config/settings.ts";
 import { listenAsKubelet, socketDirectories } from "#node/resource-managers/sockets.ts";
 import { qosClassOf } from "#kube/kinds/core/pod-requests.ts";
+import { resourceSlices } from "#kube/kinds/resources.ts";
 import type { PluginHandlers } from "#node/plugin-registry/handshake.ts";
 import type { Pod } from "../types.ts";
 import type { AgentHardware, HardwareHost } from "./agent-hardware.ts";
@@ -52,6 +53,20 @@ export class NodeHardware {
           (error: unknown) => (logError(error), socket.destroy()),
         );
       }).then((close) => this.#listeners.defer(close), logError);
+  }
+
+  /**
+   * Makes sure that the node's ResourceSlices are deleted if their driver does not connect. The checkpoint lacks a
+   * driver that never registered, or that ran before a restore or a migration. Never rejects.
+   */
+  async expectPublishedDrivers(): Promise<void> {
+    const { client, logger, nodeName } = this.#host;
+    try {
+      const { items } = await client.list(resourceSlices, { fieldSelector: `spec.nodeName=${nodeName}` });
+      for (const { spec } of items) (await this.#load()).managers.drivers.expect(spec.driver);
+    } catch (error) {
+      if (!this.#closed) logger.warn("failed to check for stale ResourceSlices", { error: String(error) });
+    }
   }
 
   /** Returns undefined if the managers are not loaded and the pod does not need them. */
