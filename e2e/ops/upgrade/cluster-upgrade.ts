@@ -54,6 +54,21 @@ const services = (by: string) =>
     spec: { ports: [{ port: 80 }] },
   }));
 
+const migration = {
+  apiVersion: "storagemigration.k8s.io/v1",
+  kind: "StorageVersionMigration",
+  metadata: { name: "services" },
+  spec: { resource: { group: "", resource: "services" } },
+};
+const volumes = [{ name: "v", projected: { sources: [{ clusterTrustBundle: { name: "a", path: "a" } }] } }];
+const podWithTrustBundle = [
+  "run",
+  "a",
+  "--image=a",
+  "--dry-run=server",
+  `--overrides=${JSON.stringify({ spec: { volumes } })}`,
+];
+
 export function describeUpgradeFrom(release: typeof lastRelease): void {
   describe(`upgrades from ${release.version}`, { skip }, () => upgradeTests(release));
 }
@@ -137,6 +152,16 @@ function upgradeTests(earlier: typeof lastRelease): void {
       (await upgraded.run(newer)).stderr,
       earlier.version === "0.1.0" ? /^Warning: spec.hostUsers: .* upgrade all nodes first/ : /^$/,
     );
+    await assert.rejects(
+      upgraded.apply(migration),
+      /storageversionmigrations\S* needs Trivet \S+ or later on every node: first upgrade n1, n3/,
+    );
+    await assert.rejects(
+      upgraded.ok(podWithTrustBundle),
+      /clusterTrustBundle needs Trivet .* first upgrade n1, n3/,
+    );
+    // The earlier server must not advertise the group of the upgraded server's APIService.
+    assert.doesNotMatch(await old.ok(["get", "--raw", "/apis"]), /storagemigration/);
     const stored = async (server: Kubectl) => ({
       addresses: (await server.ok(["get", "services", "-l", "mixed", "-o", clusterIPs])).split(" "),
       secret: await server.ok(["get", "secret", "new", "-o", "jsonpath={.data.by}"]),
@@ -174,6 +199,11 @@ function upgradeTests(earlier: typeof lastRelease): void {
       );
     await Promise.all([trivet("n3", "upgrade"), trivet("n4", "upgrade")]);
     assert.match(await trivet("n1", "upgrade", "--cluster"), /n1, n2, n3, n4 run .* already: nothing to do/);
+    await kubectl.ok(podWithTrustBundle);
+    await kubectl.apply(migration);
+    await waitFor("the migration", async () =>
+      (await kubectl.ok(["get", "storageversionmigration", "services"])).includes("Succeeded"),
+    );
     assert.equal(await kubectl.ok(["get", "service", "old", "-o", clusterIP]), oldAddress);
     assert.equal(
       await kubectl.ok(["get", "ipaddress", oldAddress, "-o", "jsonpath={.spec.parentRef.name}"]),

@@ -1,8 +1,12 @@
 /**
- * Warns about pod fields that may be ignored or dropped while a node still runs the previous release's Kubernetes
- * version.
+ * Protects a cluster that mixes releases. It refuses the APIs in `skewed-apis.ts` until every node understands them, and
+ * warns about pod fields that the oldest supported Kubernetes version ignores or drops.
  */
+import { nodePredates } from "#kube/contracts/node-capability.ts";
+import { describeSkewedApi, skewedApisIn } from "#kube/contracts/skewed-apis.ts";
+import type { SkewedApi } from "#kube/contracts/skewed-apis.ts";
 import type { Node, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
+import { firstReleaseWith } from "#lib/base/old-releases.ts";
 import { kubernetesMin, parseKubeletVersion } from "#lib/base/version.ts";
 import { skewedPodFields } from "#kube/kinds/core/skewed-pod-fields.ts";
 import { CacheIndex } from "#apiserver/registry/cache/cache-index.ts";
@@ -12,16 +16,33 @@ import type { AdmissionPlugin, AdmissionRequest } from "./admission.ts";
 import { dropEmptyPodResources } from "./old-releases.ts";
 import { isNewPod } from "./pod-defaults.ts";
 import { findPodTemplate } from "./pod-template.ts";
+import { rejection } from "./rejection.ts";
+
+const feature = "kubernetes137";
+const maxNodesShown = 5;
 
 export function versionSkew(registry: ResourceRegistry): AdmissionPlugin {
-  const nodeVersions = new CacheIndex(
-    () => storedOf(registry.builtIn("", "nodes")).cache,
-    (entry) => minorVersionsOf(entry.decode()),
+  const nodes = () => storedOf(registry.builtIn("", "nodes")).cache;
+  const nodeVersions = new CacheIndex(nodes, (entry) => minorVersionsOf(entry.decode()));
+  const missingFeatures = new CacheIndex(nodes, (entry) =>
+    nodePredates(entry.decode(), feature) ? [feature] : [],
   );
+  function explain(api: SkewedApi): string {
+    const names = nodes()
+      .list("")
+      .flatMap((entry) => (nodePredates(entry.decode(), feature) ? entry.name : []));
+    const more = names.length > maxNodesShown ? ` and ${names.length - maxNodesShown} more` : "";
+    return `${describeSkewedApi(api)} needs Trivet ${firstReleaseWith(feature)} or later on every node: first upgrade ${names.slice(0, maxNodesShown).join(", ")}${more}`;
+  }
   return {
     name: "VersionSkew",
     admit: (request) => dropEmptyPodResources(registry, request),
     validate(request) {
+      for (const api of newlyUsedApis(request)) {
+        if (!missingFeatures.has(feature)) break;
+        if (!api.isOptional) throw rejection(request, explain(api));
+        request.warnings.push(explain(api));
+      }
       for (const field of skewedFieldsOf(request))
         if (nodeVersions.has(kubernetesMin))
           request.warnings.push(
@@ -29,6 +50,22 @@ export function versionSkew(registry: ResourceRegistry): AdmissionPlugin {
           );
     },
   };
+}
+
+/** What a stored object already uses stays allowed, so that it can be changed and deleted after a forced downgrade. */
+function newlyUsedApis({
+  resource: { kind },
+  subresource,
+  object,
+  old,
+  user,
+}: AdmissionRequest): SkewedApi[] {
+  if (object === undefined || subresource !== "") return [];
+  // A node requests certificates only for pods that exist, and these need their renewals.
+  if (kind.plural === "podcertificaterequests" && user.groups.includes("system:nodes")) return [];
+  return skewedApisIn(kind, object).filter(
+    (api) => old === undefined || !skewedApisIn(kind, old).includes(api),
+  );
 }
 
 function skewedFieldsOf(request: AdmissionRequest): string[] {

@@ -142,10 +142,13 @@ function checkMixedReleases({ health, nodes, version }: UpgradeInputs): string |
 }
 
 function describeRemovedApi(version: string, { api, users, requests }: RemovedApi): string {
-  const more = users.length > maxUsersShown ? ` and ${users.length - maxUsersShown} more` : "";
-  const use =
-    users.length === 0 ? "no object uses" : `is used by ${users.slice(0, maxUsersShown).join(", ")}${more}`;
+  const use = users.length === 0 ? "no object uses" : `is used by ${abbreviate(users)}`;
   return `${version} removes ${api}, which ${use}${requests > 0 ? `; requests since the API servers started: ${requests}` : ""}`;
+}
+
+export function abbreviate(users: readonly string[]): string {
+  const more = users.length > maxUsersShown ? ` and ${users.length - maxUsersShown} more` : "";
+  return `${users.slice(0, maxUsersShown).join(", ")}${more}`;
 }
 
 function notesFor({ name, version, hasWayBack: canRollBack }: NodeFacts, inputs: UpgradeInputs): string[] {

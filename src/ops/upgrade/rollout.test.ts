@@ -77,10 +77,23 @@ function clusterWith(
     return now;
   }
   const step = async (_title: string, work: () => Promise<string>) => void (await work());
-  const run = (confirmLock = async () => {}) =>
+  const run = (
+    confirmLock = async () => {},
+    rollbackRisks = async (_version: string): Promise<string[]> => [],
+  ) =>
     runWithClock(
       clock,
-      rollOut({ nodes, clock, health, step, confirmLock, timeoutMs, isForced: false, newId: randomUUID }),
+      rollOut({
+        nodes,
+        clock,
+        health,
+        step,
+        confirmLock,
+        rollbackRisks,
+        timeoutMs,
+        isForced: false,
+        newId: randomUUID,
+      }),
     );
   return { run, starts: () => starts.join(" ") };
 }
@@ -123,6 +136,18 @@ test("upgraded nodes do not roll back to a release without replication", async (
   const { run, starts } = clusterWith("exits", (health) => (health.volumes = [volumeIn("Healthy")]), "0.2.0");
   await assert.rejects(run(), /rollback failed: 0.2.0 does not support replicated volumes/);
   assert.equal(starts(), "b+ c+ c-");
+});
+
+test("objects with newer APIs stop a rollback, but a failed check does not", async () => {
+  const blocked = clusterWith("exits");
+  await assert.rejects(
+    blocked.run(undefined, async (version) => [`${version} lacks it`]),
+    /rollback failed: 1.0.0 lacks it/,
+  );
+  assert.equal(blocked.starts(), "b+ c+ c-");
+  const down = clusterWith("exits");
+  await down.run(undefined, () => Promise.reject(new Error("no quorum")));
+  assert.equal(down.starts(), "b+ c+ c- b-");
 });
 
 test("all nodes roll back if a pod on another node stays unready", async () => {

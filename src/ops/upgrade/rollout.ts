@@ -23,11 +23,13 @@ export interface RolloutNode {
 export interface Rollout {
   nodes: RolloutNode[];
   timeoutMs: number;
-  /** Restarts voters even if that loses the quorum, and ignores replicated volumes. */
+  /** Restarts voters even if that loses the quorum, and ignores replicated volumes and newer APIs. */
   isForced: boolean;
   clock: Clock;
   newId(): string;
   health(): Promise<Health>;
+  /** Describes the objects that a rollback to the version would break. */
+  rollbackRisks(version: string): Promise<string[]>;
   /** Rejects when another command has taken over. */
   confirmLock(): Promise<void>;
   step(title: string, work: (report?: (detail: string) => void) => Promise<string>): Promise<void>;
@@ -119,6 +121,11 @@ async function rollBack(rollout: Rollout): Promise<void> {
     // The node may have received a copy since it was last inspected.
     if (risk && (health.volumes?.length || (await steps.inspect().catch(() => facts)).hasCopies))
       throw new Error(risk);
+  }
+  for (const version of new Set(rollout.isForced ? [] : moved.map(({ facts }) => facts.previous!))) {
+    // As above, a cluster that cannot answer is rolled back.
+    const [risk] = await rollout.rollbackRisks(version).catch(() => []);
+    if (risk !== undefined) throw new Error(risk);
   }
   for (const node of ordered(moved, health).toReversed())
     await rollout.step(`${node.facts.name}: rolling back to ${node.facts.previous}`, async () => {

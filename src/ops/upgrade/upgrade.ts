@@ -6,6 +6,7 @@ import { randomUUID } from "node:crypto";
 import { createReadStream, statSync } from "node:fs";
 import * as v from "valibot";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { releaseSupports } from "#lib/base/old-releases.ts";
 import { version as ownVersion } from "#lib/base/version.ts";
 import { StatusError, toError } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
@@ -33,6 +34,7 @@ import { recoveryMs } from "./polling.ts";
 import { acquireLock } from "./process-lock.ts";
 import { rollOut } from "./rollout.ts";
 import type { Rollout } from "./rollout.ts";
+import { checkSkewedObjects } from "./skewed-objects.ts";
 import { resolveRelease, releaseFromTarget } from "./source.ts";
 import type { ResolvedRelease } from "./source.ts";
 import { inspectNodes } from "./inspect-nodes.ts";
@@ -131,6 +133,14 @@ export class Upgrade {
     }
     if (plan.moves.some((node) => node.name === name && addsGuards(node.version, version)))
       plan.risks.push(...(await checkNode(dataDir, this.#identity)));
+    if (
+      notReadyReason === undefined &&
+      plan.moves.some((node) => releaseSupports(node.version, "kubernetes137"))
+    ) {
+      const { risks, notes } = await this.#checkSkewedObjects(version);
+      plan.risks.push(...risks);
+      plan.notes.push(...notes);
+    }
     const blockers = [...plan.errors, ...(isForced ? [] : plan.risks)];
     return { ...plan, version, nodes: inputs.nodes, blockers };
   }
@@ -155,6 +165,7 @@ export class Upgrade {
       clock: systemClock,
       newId: randomUUID,
       health: () => this.#view.health(),
+      rollbackRisks: async (previous) => (await this.#checkSkewedObjects(previous)).risks,
       confirmLock: async () => this.#lock?.confirm(),
     });
     await this.#finish(nodes);
@@ -170,6 +181,16 @@ export class Upgrade {
   async close(): Promise<void> {
     await this.unlock();
     await this.#view.close?.();
+  }
+
+  /** A witness runs nothing that uses the API. */
+  async #checkSkewedObjects(version: string): Promise<Pick<Plan, "risks" | "notes">> {
+    const { name, role } = this.#identity;
+    if (this.#view.admin !== undefined) return checkSkewedObjects(this.#view.admin.client, version);
+    if (role !== "worker") return { risks: [], notes: [] };
+    return withNodeApiClient(this.#options.dataDir, this.#identity, ({ client }) =>
+      checkSkewedObjects(client, version, name),
+    );
   }
 
   async #backUp(): Promise<void> {
