@@ -74,7 +74,7 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
   await context.test("a chart from a repository, a registry and a file is the same add-on", async () => {
     const stableRandomValue = '{{ lookup "v1" "ConfigMap" "shop" "drawn" | dig "data" "key" (randAlpha 9) }}';
     write({
-      "shop/Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0, kubeVersion: ~1.36}",
+      "shop/Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0, kubeVersion: ~1.37}",
       "shop/crds/offers.yaml": readFileSync(`${root}/e2e/clients/helm/chart/crds/offers.yaml`, "utf8"),
       "shop/templates/a.yaml": configMap("{{ .Release.Name }}", "{{ .Values.colour }}"),
       "shop/templates/b.yaml": configMap("drawn", stableRandomValue),

@@ -38,7 +38,7 @@ describe("the official JavaScript client", () => {
   });
 
   test("objects are created, replaced and deleted", async () => {
-    assert.match((await config.makeApiClient(VersionApi).getCode()).gitVersion, /^v1\.36\.\d+\+trivet/);
+    assert.match((await config.makeApiClient(VersionApi).getCode()).gitVersion, /^v1\.37\.\d+\+trivet/);
     const core = config.makeApiClient(CoreV1Api);
     const created = await core.createNamespacedConfigMap({
       namespace,

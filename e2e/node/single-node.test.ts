@@ -91,8 +91,8 @@ describe("one node", { skip }, () => {
 
   test("kubectl finds the cluster without flags", needsCurrentKubectl, async () => {
     const output = await must(kubectlPath(), ["get", "nodes", "-o", "wide"], { env: { HOME: home } });
-    assert.match(output, /Ready .*v1\.36\.\d+\+trivet.*containerd:\/\//);
-    assert.match(await kubectl.ok(["version"]), /Server Version: v1\.36\.\d+\+trivet/);
+    assert.match(output, /Ready .*v1\.37\.\d+\+trivet.*containerd:\/\//);
+    assert.match(await kubectl.ok(["version"]), /Server Version: v1\.37\.\d+\+trivet/);
     assert.match(await kubectl.ok(["cluster-info"]), /control plane.* is running at https:/);
     assert.match(await kubectl.ok(["api-resources"]), /deployments +deploy +apps\/v1 +true +Deployment/);
     assert.match(await kubectl.ok(["explain", "pod.spec.containers"]), /FIELD: containers <\[\]Container>/);

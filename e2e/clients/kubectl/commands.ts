@@ -94,7 +94,7 @@ const reading: readonly Row[] = [
   ],
   ["api-resources --namespaced=false -o name", /^nodes$/m],
   ["api-versions", /^apps\/v1$/m],
-  ["version", /Server Version: v1\.36\.\d+\+trivet/],
+  ["version", /Server Version: v1\.37\.\d+\+trivet/],
   ["cluster-info", /control plane.* is running at/],
   ["cluster-info dump --output-directory=dump && ls dump", /nodes.json/],
   ["top pods", /Metrics API not available/, 1],

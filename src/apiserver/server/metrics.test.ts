@@ -34,7 +34,7 @@ test("/metrics includes the API server's metrics and the injected ones", async (
     text,
     /^apiserver_admission_step_admission_duration_seconds_count\{operation="CREATE",.*"admit"\} [1-9]/m,
   );
-  assert.match(text, /^kubernetes_build_info\{.*git_version="v1\.36/m);
+  assert.match(text, /^kubernetes_build_info\{.*git_version="v1\.37/m);
   for (const name of ["cpu_seconds_total", "max_fds", "open_fds", "start_time_seconds"])
     assert.ok(Number(new RegExp(`^process_${name} (\\S+)$`, "m").exec(text)?.[1]) > 0, name);
   assert.match(

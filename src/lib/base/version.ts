@@ -4,13 +4,13 @@
 export const version = "0.5.0";
 
 /** The Kubernetes minor version that Trivet serves. CONTRIBUTING.md describes how to raise it. */
-export const kubernetesMinorVersion = "1.36";
+export const kubernetesMinorVersion = "1.37";
 
 /** The oldest Kubernetes version that other nodes may serve during an upgrade. CI tests it with the first release. */
 export const kubernetesMin = "1.32";
 
-/** The Kubernetes patch release that the test recordings come from, with Trivet's version as build metadata. */
-export const kubernetesVersion = `v${kubernetesMinorVersion}.3+trivet.${version}`;
+/** The Kubernetes release whose API Trivet implements, with Trivet's version as build metadata. */
+export const kubernetesVersion = `v${kubernetesMinorVersion}.0+trivet.${version}`;
 
 /**
  * Parses a Node's `kubeletVersion` into the Kubernetes minor version (`level`) and the Trivet version. Returns

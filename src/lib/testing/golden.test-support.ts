@@ -6,11 +6,11 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { kubernetesMinorVersion } from "#lib/base/version.ts";
 import { needs } from "./needs.test-support.ts";
 
 const repository = join(import.meta.dirname, "../../..");
-const recordings = join(repository, "testdata", `kubernetes-${kubernetesMinorVersion}`);
+/** The recordings are one version behind. The tests that replay them list what has changed since. */
+const recordings = join(repository, "testdata", "kubernetes-1.36");
 const extension = ".txtar.gz";
 const archives = new Map<string, Map<string, string>>();
 

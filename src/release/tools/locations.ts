@@ -21,7 +21,7 @@ export function toolsDirectory(): string {
   return join(commandsPrefix(), "lib/trivet-tools");
 }
 
-/** Returns the path of root's download, which all users share. Each Kubernetes version has its own directory. */
+/** Returns the path of root's download, which all users share. Each version of kubectl has its own directory. */
 export function sharedPath(tool: Tool): string {
   return join(toolsDirectory(), kubernetesRelease, tool);
 }

@@ -1,5 +1,4 @@
 /** The download sources of kubectl and Helm. This file lists every public URL that Trivet downloads from by default. */
-import { kubernetesVersion } from "#lib/base/version.ts";
 
 export const tools = ["kubectl", "helm"] as const;
 export type Tool = (typeof tools)[number];
@@ -11,9 +10,9 @@ const defaultMirrors = {
   TRIVET_CONDA_MIRROR: "https://conda.anaconda.org/conda-forge",
 };
 
-/** The Kubernetes version without Trivet's build metadata, such as "v1.36.3". */
-export const kubernetesRelease = kubernetesVersion.replace(/\+.*/, "");
-/** Supports Kubernetes 1.33 to 1.36. */
+/** kubectl supports a server that is one minor version newer. Changing this makes every node download both tools again. */
+export const kubernetesRelease = "v1.36.3";
+/** Built for Kubernetes 1.36. */
 const helmRelease = "v4.2.0";
 
 /** A release published by the tool's own project. */

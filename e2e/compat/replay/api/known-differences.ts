@@ -42,6 +42,9 @@ export const knownDifferences: KnownDifferences = {
   "api/list/field-selectors/resource.k8s.io-ResourceSlice.json": /^spec\.pool\.name=p: /,
   "api/validation/resource.k8s.io/ResourceSlice/wrong-types-1.json":
     /requestPolicy\.default = 7: body\.(message|details\.causes\.0\.field)$/,
+  // The server reports 1.37.
+  "api/auth/anonymous/paths.json": /^\/version: body\.\$only\.minor$/,
+  "api/discovery/legacy/roots.json": /^\/version: body\.\$only\.minor$/,
   // 1.37 adds the last group, storagemigration.k8s.io.
   "api/discovery/legacy/apis.json": /^\/apis\/?: body\.groups\.20$/,
   // The message quotes the Dangling condition, which in Trivet is written by a controller.
