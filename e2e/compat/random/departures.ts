@@ -40,6 +40,11 @@ const rules: Record<string, (departure: Departure) => boolean> = {
     missing.length === 0 &&
     all(unexpected, /^. Deployment\/\S+ status.conditions.Progressing /),
 
+  "a Deployment shrinks a ReplicaSet before it has counted the new pods": ({ actions, lines, missing }) =>
+    has(targets(actions, "patch", /^ReplicaSet#/), "body.spec.replicas") &&
+    some(missing, /^\+ .*"ReplicaSetUpdated"/) &&
+    all(lines, /^. Deployment\/\S+ status.conditions.Progressing /),
+
   "an unavailable old pod stays": ({ actions, earlier, missing, unexpected }) => {
     const counts =
       /^. (Deployment|ReplicaSet)\/\S+ (spec.replicas|status.(r|(fullyLabeled|terminating|unavailable)R)eplicas) /;
