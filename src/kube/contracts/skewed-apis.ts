@@ -5,6 +5,7 @@
 import { isObject } from "#lib/base/json.ts";
 import { workloadResources } from "#kube/kinds/core/workload-templates.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { podSignerName } from "./pod-certificates.ts";
 import { servingSignerName } from "./serving-trust-bundle.ts";
 
 export interface SkewedApi {
@@ -67,7 +68,7 @@ export const skewedApis: readonly SkewedApi[] = [
 ];
 
 /** The leader publishes the bundles of these signers, and replaces outdated ones after the next upgrade. */
-const ownSigners = [servingSignerName, "trivet.dev/pod"];
+const ownSigners = [servingSignerName, podSignerName];
 
 type GroupResource = Pick<SkewedApi, "group" | "plural">;
 

@@ -216,6 +216,8 @@ class NodeAgent implements Agent {
   async replaceTokens(): Promise<void> {
     const { replacePodTokens } = await import("./token-replacement.ts");
     await replacePodTokens(this.#context, this.#workers, this.#options.nodeName);
+    // The minute in which pods reread their tokens must also cover their new certificates.
+    await this.#context.volumes.whenCertificatesRenewed();
   }
 
   pods(): Pod[] {

@@ -171,6 +171,8 @@ function createVolumes(core: AgentCore, options: AgentOptions, owner: ContextOwn
     ...core,
     random: options.random ?? systemRandom,
     metrics: options.metrics ?? new Metrics(),
+    services: owner.services,
+    clusterDomain: options.clusterDomain,
     nodeUid: () => owner.registration.uid,
     onResponse: (uid: string) => owner.workers().get(uid)?.requestSync(),
   };

@@ -4,25 +4,32 @@
  */
 import { createInformer } from "#kube/client/informer.ts";
 import type { Informer } from "#kube/client/types.ts";
+import { podSignerName } from "#kube/contracts/pod-certificates.ts";
 import { podCertificateRequests } from "#kube/kinds/resources.ts";
 import type { PodCertificateRequest } from "#kube/kinds/resources.ts";
-import { resolvesWithin } from "#lib/async/wait.ts";
+import { resolvesWithin, waitUntil } from "#lib/async/wait.ts";
 import type { Metrics } from "#lib/base/metrics.ts";
 import { usedVolumesOf } from "#node/volumes/pod-volumes.ts";
 import type { Pod } from "../types.ts";
+import { EarlyRenewal } from "./early-renewal.ts";
+import type { EarlyRenewalOptions } from "./early-renewal.ts";
 import { PodCertificate } from "./pod-certificate.ts";
 import type { PodCertificateOptions } from "./pod-certificate.ts";
 
-export type PodCertificatesOptions = PodCertificateOptions & { metrics: Metrics };
+export type PodCertificatesOptions = PodCertificateOptions & EarlyRenewalOptions & { metrics: Metrics };
 
 /** A new pod waits this long for its signer, so that a prompt signer causes no FailedMount event. */
 const firstResponseMs = 2000;
+/** A key rotation waits at most a minute for a worker, which also has to replace its tokens. */
+const renewalTimeoutMs = 30_000;
 
 export class PodCertificates {
-  readonly #options: PodCertificateOptions;
+  readonly #options: PodCertificatesOptions;
   /** By pod UID, and then by VOLUME/INDEX. Identical sources do not share a key. */
   readonly #byPod = new Map<string, Map<string, PodCertificate>>();
   #requests: Informer<PodCertificateRequest> | undefined;
+  /** Exists while a pod uses the built-in signer. */
+  #earlyRenewal: EarlyRenewal | undefined;
 
   constructor(options: PodCertificatesOptions) {
     this.#options = options;
@@ -56,6 +63,9 @@ export class PodCertificates {
         certificates.set(`${name}/${index}`, certificate);
         responses.push(certificate.whenSettled());
       }
+    for (const each of certificates.values())
+      if (each.source.signerName === podSignerName)
+        (this.#earlyRenewal ??= new EarlyRenewal(this.#options)).check(each, pod);
     if (responses.length > 0)
       await resolvesWithin(Promise.all(responses), firstResponseMs, this.#options.clock);
   }
@@ -71,10 +81,23 @@ export class PodCertificates {
       .toArray();
   }
 
+  /** Resolves when no early renewal is in progress, or after a timeout. */
+  async whenRenewed(): Promise<void> {
+    const { clock } = this.#options;
+    await waitUntil(() => !this.#earlyRenewal?.isRenewing, { clock, timeoutMs: renewalTimeoutMs });
+  }
+
   /** Forgets the pod's keys. */
   release(podUid: string): void {
-    for (const each of this.#byPod.get(podUid)?.values() ?? []) each.close();
+    for (const each of this.#byPod.get(podUid)?.values() ?? []) {
+      each.close();
+      this.#earlyRenewal?.forget(each);
+    }
     this.#byPod.delete(podUid);
+    if (this.#earlyRenewal?.isEmpty) {
+      this.#earlyRenewal.close();
+      this.#earlyRenewal = undefined;
+    }
     if (this.#byPod.size > 0) return;
     this.#requests?.stop();
     this.#requests = undefined;

@@ -176,6 +176,11 @@ export class VolumeManager {
     });
   }
 
+  /** Waits, for a limited time, until the pods have certificates of the built-in signer's current CA. */
+  async whenCertificatesRenewed(): Promise<void> {
+    await this.#certificates?.whenRenewed();
+  }
+
   /** Returns the supplemental groups that the pod's PersistentVolumes require. */
   groupsOf(pod: Pod): number[] {
     return this.plugins.list(pod.metadata.uid).flatMap(({ group }) => group ?? []);
