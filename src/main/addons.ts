@@ -97,6 +97,21 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
     server: async () => (await import("#addons/metrics/metrics.ts")).metricsAddon,
     check: async () => (await checks()).checkMetrics,
   },
+  "pod-certificates": {
+    server: async ({ identity, replica, currentPki }, _api, client) => ({
+      prepare: async () =>
+        (await import("#addons/pod-certificates/old-releases.ts")).requireCurrentNodes(client),
+      start: async (context) =>
+        (await import("#addons/pod-certificates/signer.ts")).startSigner({
+          ...context,
+          backend: replica.backend,
+          trust: () => currentPki.pki.trust,
+          onKeysChange: (callback) => currentPki.onChange(callback),
+          clusterDomain: identity.settings.clusterDomain,
+        }),
+    }),
+    check: async () => (await checks()).checkPodCertificates,
+  },
   registry: {
     server: async ({ dataDir, identity, currentPki, logger }, { server, verifyNode }, client) =>
       (await import("#addons/registry/addon.ts")).registryAddon(server, {

@@ -1,10 +1,11 @@
 /** The readiness checks that need only the Kubernetes API or a port. */
 import { isPortOpen } from "#lib/host/port-check.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
+import { podBundleName } from "#kube/contracts/pod-certificates.ts";
 import { registryHost, registryPort } from "#kube/contracts/registry.ts";
 import { fencingNotReported, unfencedNodes } from "#kube/contracts/fencing.ts";
 import type { Identified } from "#kube/kinds/object.ts";
-import { apiServices, ingressClasses, storageClasses } from "#kube/kinds/resources.ts";
+import { apiServices, clusterTrustBundles, ingressClasses, storageClasses } from "#kube/kinds/resources.ts";
 import { fault, nameOf, waitingFor } from "./check.ts";
 import type { Cluster, Finding } from "./check.ts";
 
@@ -43,6 +44,13 @@ export async function checkMetrics({ client, nodes }: Cluster): Promise<Finding[
 
 export async function checkRegistry(): Promise<Finding[]> {
   return (await isPortOpen("127.0.0.1", registryPort)) ? [] : waitingFor("the server at", [registryHost]);
+}
+
+export async function checkPodCertificates({ client }: Cluster): Promise<Finding[]> {
+  const { items } = await client.list(clusterTrustBundles, {
+    fieldSelector: `metadata.name=${podBundleName}`,
+  });
+  return items.length > 0 ? [] : waitingFor("ClusterTrustBundle", [podBundleName]);
 }
 
 export function checkFencing({ nodes }: Cluster): Finding[] {

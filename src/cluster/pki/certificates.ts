@@ -38,6 +38,8 @@ export const requestForKey = inSigningProcess("requestForKey");
 export const readRequest = inSigningProcess("readRequest");
 /** Signs a request with the subject and SANs that it contains. The caller must have approved the request. */
 export const signAsRequested = inSigningProcess("signAsRequested");
+/** Certifies the key of a PKCS#10 request (base64 DER) for a pod. Throws BadRequest if the request is malformed. */
+export const signWorkload = inSigningProcess("signWorkload");
 
 /** Returns the SHA-256 of the DER-encoded certificate, as 64 hex digits. */
 export function fingerprint(certificatePem: string): string {

@@ -1,11 +1,11 @@
-/** Derives the keys of further CAs from the cluster CA key, so that they need to be neither stored nor distributed. */
+/** Derives the keys of further CAs from one of the cluster's keys, so that they need to be neither stored nor distributed. */
 import { createECDH, createPrivateKey, hkdfSync, X509Certificate } from "node:crypto";
 
 /** The order of the P-256 group. */
 const order = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
 
 /** Returns a P-256 private key (PKCS#8). */
-export function deriveKey(clusterKey: string, name: "front-proxy" | "etcd"): string {
+export function deriveKey(clusterKey: string, name: "front-proxy" | "etcd" | "pod"): string {
   const secret = createPrivateKey(clusterKey).export({ format: "der", type: "pkcs8" });
   // Use 16 more bytes than the order has, to avoid modulo bias (FIPS 186-5, A.2.1).
   const bytes = Buffer.from(hkdfSync("sha256", secret, "", `trivet ${name} authority`, 48));

@@ -175,6 +175,38 @@ export async function signAsRequested(
   return `${certificate.toString("pem")}\n`;
 }
 
+/** Takes only the public key from the request (base64 DER), whose signature the API server has verified. */
+export async function signWorkload(
+  authority: KeyAndCertificate,
+  request: string,
+  { commonName, uri, dnsNames, notBeforeMs, notAfterMs }: WorkloadCertificate,
+): Promise<string> {
+  const { publicKey } = parseRequest(request);
+  const issuer = new x509.X509Certificate(authority.certificate);
+  const isRsa = publicKey.algorithm.name.startsWith("RSA");
+  const usages = ["digital signature", ...(isRsa ? ["key encipherment"] : []), "client auth", "server auth"];
+  const certificate = await x509.X509CertificateGenerator.create({
+    serialNumber: randomBytes(16).toString("hex"),
+    subject: [{ CN: [commonName] }],
+    issuer: issuer.subject,
+    notBefore: new Date(notBeforeMs),
+    notAfter: new Date(notAfterMs),
+    signingAlgorithm: algorithm,
+    publicKey,
+    signingKey: await signingKeyOf(authority),
+    extensions: [
+      new x509.BasicConstraintsExtension(false, undefined, true),
+      ...usageExtensions(usages),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer),
+      new x509.SubjectAlternativeNameExtension([
+        { type: "url", value: uri },
+        ...dnsNames.map((value) => ({ type: "dns" as const, value })),
+      ]),
+    ],
+  });
+  return `${certificate.toString("pem")}\n`;
+}
+
 function parseRequest(pem: string): x509.Pkcs10CertificateRequest {
   try {
     return new x509.Pkcs10CertificateRequest(pem);
@@ -308,6 +340,15 @@ export interface CertificateRequest {
   hosts: readonly string[];
   usages: readonly ("server" | "client")[];
   validDays: number;
+}
+
+/** The contents of a certificate that a pod uses as a client and as a server. */
+export interface WorkloadCertificate {
+  commonName: string;
+  uri: string;
+  dnsNames: readonly string[];
+  notBeforeMs: number;
+  notAfterMs: number;
 }
 
 export interface RequestedSubject {

@@ -99,6 +99,17 @@ const declarations = {
     guide: "operate/monitoring.md",
     nextSteps: ["kubectl top nodes", "kubectl top pods -A"],
   },
+  "pod-certificates": {
+    description: "Issues and renews certificates for mutual TLS between pods",
+    guide: "security/pod-certificates.md",
+    nextSteps: [
+      "Give a pod a projected volume with these sources:",
+      "  - podCertificate: {signerName: trivet.dev/pod, keyType: ECDSAP256, credentialBundlePath: tls.pem}",
+      '  - clusterTrustBundle: {name: "trivet.dev:pod:ca", path: ca.pem}',
+    ],
+    whenDisabled:
+      "Certificates are no longer renewed, and expire within 24 hours. New pods that request one do not start.",
+  },
   rebalance: {
     description: "Rebalances replicas after a failed node recovers",
     guide: "operate/resilience.md",

@@ -2,6 +2,7 @@
 import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.ts";
 import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import { deleteBootstrapTokens, retireJoinTokens } from "#cluster/membership/retired-tokens.ts";
+import { podCertificateSecrets } from "#addons/pod-certificates/key-rotation.ts";
 import { replaceRegistryPasswords } from "#addons/registry/records.ts";
 import { replaceVolumeSecrets } from "#storage/replication/key-rotation.ts";
 import { failPendingCertificates } from "#control-plane/manager/pending-certificates.ts";
@@ -43,6 +44,12 @@ export function clusterSecrets(
         if (isImmediate) await failPendingCertificates(services.client, systemClock.nowMs());
       },
     },
+    ...podCertificateSecrets(
+      services.client,
+      node.replica.backend,
+      () => node.currentPki.pki.trust,
+      systemClock,
+    ),
     // This step is last, so that its backup contains all the new secrets.
     { name: "backup settings", replace: async () => services.backups?.reseal() },
   ];

@@ -3,6 +3,7 @@
  * or that a controller recreates have none.
  */
 import { servingBundlePrefix } from "#kube/contracts/serving-trust-bundle.ts";
+import { podBundleName } from "#kube/contracts/pod-certificates.ts";
 import { publishedDigestAnnotation } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { isControlled, typeOf } from "./identity.ts";
@@ -42,6 +43,7 @@ export function isTrackedName(object: KubeObject): boolean {
     return false;
   if (namespace === "default" && name === "kubernetes" && /^(Service$|Endpoint)/.test(type)) return false;
   if (name === "kubernetes" && type === "ServiceCIDR.networking.k8s.io") return false;
+  if (name === podBundleName && type === "ClusterTrustBundle.certificates.k8s.io") return false;
   return isTrackedKind(type);
 }
 
