@@ -21,6 +21,7 @@ export async function readKeys(cluster: Cluster): Promise<Record<string, Buffer>
   const clusterKey = readAuthorities(cluster.dataDir("n1")).cluster.key;
   for (const name of ["etcd", "front-proxy"] as const)
     keys[`${name} CA key`] = secretIn(deriveKey(clusterKey, name));
+  keys["pod CA key"] = secretIn(deriveKey(readAuthorities(cluster.dataDir("n1")).serviceAccountKey, "pod"));
   const dataKeys = new KeyFiles(cluster.dataDir("n1"), undefined).open();
   const { secrets } = JSON.parse(await cluster.trivet("n1", "encryption", "status", "--format", "json")) as {
     secrets: string;
