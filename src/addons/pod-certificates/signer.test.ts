@@ -14,6 +14,7 @@ import { clusterTrustBundles, podCertificateRequests } from "#kube/kinds/resourc
 import { systemClock } from "#lib/async/system-clock.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { splitBundle } from "#lib/tls/credentials.ts";
+import { createKeyRequest } from "#node/kubelet/certificates/key-request.ts";
 import { PodAuthorities } from "./authorities.ts";
 import { findBundle } from "./bundle.ts";
 import { podCertificateSecrets } from "./key-rotation.ts";
@@ -245,4 +246,16 @@ test("the add-on cannot be enabled while a node runs an earlier release", async 
     status: { nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } },
   });
   await assert.rejects(requireCurrentNodes(api.client), /upgrade or remove old$/);
+});
+
+test("the signer certifies each family of keys that a kubelet generates", async (t) => {
+  const cluster = new Cluster();
+  cluster.start(t);
+  for (const keyType of ["RSA3072", "ECDSAP384", "ECDSAP521", "ED25519"]) {
+    const { privateKey, stub } = await createKeyRequest(keyType);
+    const { certificateChain = "" } = await cluster.answer(
+      await cluster.request({ stubPKCS10Request: stub }),
+    );
+    assert.ok(new X509Certificate(certificateChain).checkPrivateKey(privateKey), keyType);
+  }
 });
