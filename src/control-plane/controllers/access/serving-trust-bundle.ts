@@ -31,8 +31,12 @@ export function servingTrustBundleController(trust: ClusterTrust): Controller {
 }
 
 function* planBundle(view: View, trustBundle: string): Plan {
-  // The API server refuses the kind until every node knows it.
-  if (view.list(nodes).some(isTooOld)) return;
+  const published = view
+    .list(clusterTrustBundles)
+    .filter(({ spec }) => spec.signerName === servingSignerName);
+  // Only the first bundle waits for an upgrade to finish. Nodes report their own release, so a node could otherwise keep
+  // a retired CA published.
+  if (published.length === 0 && view.list(nodes).some(isTooOld)) return;
   const name = servingBundlePrefix + (yield* digest(trustBundle, "hex")).slice(0, 24);
   const spec = { signerName: servingSignerName, trustBundle };
   const found = view.get(clusterTrustBundles, undefined, name);
@@ -45,12 +49,8 @@ function* planBundle(view: View, trustBundle: string): Plan {
     });
   else if (found.spec.trustBundle !== trustBundle) yield* update(clusterTrustBundles, { ...found, spec });
   // The others are deleted last, so that pods always find a bundle.
-  for (const other of view.list(clusterTrustBundles))
-    if (
-      other.spec.signerName === servingSignerName &&
-      other.metadata.name !== name &&
-      !other.metadata.deletionTimestamp
-    )
+  for (const other of published)
+    if (other.metadata.name !== name && !other.metadata.deletionTimestamp)
       yield* ignoreNotFound(remove(clusterTrustBundles, other));
 }
 
