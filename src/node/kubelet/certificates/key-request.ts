@@ -5,8 +5,14 @@ import { promisify } from "node:util";
 import { Semaphore } from "#lib/async/semaphore.ts";
 import { encodeDer } from "#lib/tls/certificate.ts";
 
+export interface KeyRequest {
+  privateKey: KeyObject;
+  /** DER in base64. It has no subject and no attributes, because the signer chooses the names. */
+  stub: string;
+}
+
 interface KeyType {
-  generate(): Promise<{ publicKey: KeyObject; privateKey: KeyObject }>;
+  generate(signal: AbortSignal | undefined): Promise<{ publicKey: KeyObject; privateKey: KeyObject }>;
   digest: string | null;
   /** The DER-encoded AlgorithmIdentifier of the signature. */
   algorithm: string;
@@ -26,11 +32,11 @@ const keyTypes: Readonly<Record<string, KeyType>> = {
 };
 const tags = { bitString: 3, sequence: 0x30 };
 
-/** The stub is DER in base64. It has no subject and no attributes, because the signer chooses the names. */
-export async function createKeyRequest(keyType: string): Promise<{ privateKey: KeyObject; stub: string }> {
+/** `signal` cancels an RSA key that is still queued, so that a removed pod does not delay the keys of other pods. */
+export async function createKeyRequest(keyType: string, signal?: AbortSignal): Promise<KeyRequest> {
   const type = keyTypes[keyType];
   if (type === undefined) throw new Error(`unsupported key type ${JSON.stringify(keyType)}`);
-  const { publicKey, privateKey } = await type.generate();
+  const { publicKey, privateKey } = await type.generate(signal);
   const [version, subject, attributes] = [hex("020100"), hex("3000"), hex("a000")];
   const signed = encodeDer(
     tags.sequence,
@@ -48,7 +54,11 @@ export async function createKeyRequest(keyType: string): Promise<{ privateKey: K
 
 function rsa(modulusLength: number): KeyType {
   return {
-    generate: () => rsaLimit.use(() => generate("rsa", { modulusLength })),
+    generate: (signal) =>
+      rsaLimit.use(() => {
+        signal?.throwIfAborted();
+        return generate("rsa", { modulusLength });
+      }),
     digest: "sha256",
     algorithm: "300d06092a864886f70d01010b0500",
   };

@@ -18,6 +18,7 @@ import type { Credential } from "../plan/certificate-files.ts";
 import { recordPodEvent } from "../pod/events.ts";
 import type { Pod } from "../types.ts";
 import { createKeyRequest } from "./key-request.ts";
+import type { KeyRequest } from "./key-request.ts";
 
 export interface PodCertificateOptions {
   client: Client;
@@ -69,6 +70,9 @@ export class PodCertificate {
   readonly #requests: Informer<PodCertificateRequest>;
   readonly #loop: Reconciler;
   readonly #settled = Promise.withResolvers<void>();
+  readonly #abort = new AbortController();
+  /** Kept until the API server accepts a request, because an RSA key for each retry would cost seconds of CPU. */
+  #nextKey: KeyRequest | undefined;
   #issued: Issued | undefined;
   #pending: Pending | undefined;
   /** A refusal is final. */
@@ -102,7 +106,7 @@ export class PodCertificate {
     return this.#issued;
   }
 
-  /** Says why there is no credential. */
+  /** The reason why there is no credential. */
   get problem(): string {
     return this.#refusal?.message ?? "credential bundle is not issued yet";
   }
@@ -137,6 +141,7 @@ export class PodCertificate {
 
   close(): void {
     void this.#loop.close();
+    this.#abort.abort();
     this.#settled.resolve();
   }
 
@@ -171,7 +176,7 @@ export class PodCertificate {
       namespace,
       this.pod.spec.serviceAccountName || "default",
     );
-    const { privateKey, stub } = await createKeyRequest(keyType);
+    const { privateKey, stub } = (this.#nextKey ??= await createKeyRequest(keyType, this.#abort.signal));
     if (this.#loop.isClosed) return;
     const { metadata } = await client.create<PodCertificateRequest>(podCertificateRequests, {
       apiVersion: "certificates.k8s.io/v1",
@@ -200,6 +205,7 @@ export class PodCertificate {
       privateKey,
       wasWatched: false,
     };
+    this.#nextKey = undefined;
     this.#requestedMs = clock.monotonicMs();
   }
 

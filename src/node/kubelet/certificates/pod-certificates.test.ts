@@ -51,6 +51,13 @@ test("each key type yields a stub that the API server accepts", async () => {
   }
 });
 
+test("a queued RSA key is not generated after its pod was removed", async () => {
+  const removal = new AbortController();
+  const [first, queued] = [createKeyRequest("RSA3072"), createKeyRequest("RSA3072", removal.signal)];
+  removal.abort();
+  await Promise.all([first, assert.rejects(queued, { name: "AbortError" })]);
+});
+
 test("each mounted source has its own request, and no file is written until all are issued", async () => {
   const userAnnotations = { "pki.test/role": "a" };
   const second = {
@@ -140,6 +147,16 @@ test("a request that fails or is deleted is made again, with a new key", async (
   const [second, third] = await node.pending();
   assert.notEqual(second!.spec.stubPKCS10Request, first!.spec.stubPKCS10Request);
   assert.equal(third, undefined);
+});
+
+test("retries of a rejected request generate no further keys", async () => {
+  using node = new TestNode([source]);
+  node.api.fault = ({ method }) => (method === "POST" ? new StatusError("Forbidden", "quota") : undefined);
+  await node.sync();
+  await node.pass(60);
+  const stubs = node.output.flatMap((body) => /"stubPKCS10Request":"[^"]+"/.exec(body)?.[0] ?? []);
+  assert.ok(stubs.length > 5);
+  assert.equal(new Set(stubs).size, 1);
 });
 
 test("after a restart without a signer, the pod keeps its certificate and its token is still replaced", async () => {
