@@ -169,6 +169,9 @@ test("a restore with new keys keeps the data, and none of the credentials", asyn
   const credentials = [
     ...["wireguard", "join-tokens/a", "etcd-authority", "keys/rotation"].map((key) => `/trivet/${key}`),
     ...["bootstrap-token-abcdef", "trivet-registry"].map((name) => `/registry/secrets/kube-system/${name}`),
+    ...["certificatesigningrequests/approved", "podcertificaterequests/shop/pending"].map(
+      (key) => `/registry/${key}`,
+    ),
   ];
   const data = ["/trivet/encryption/keyring", "/registry/secrets/shop/db", "/registry/minions/founder"];
   for (const key of [...credentials, ...data]) await writeStored(replica.backend, key, {});
