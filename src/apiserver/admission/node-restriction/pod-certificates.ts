@@ -62,7 +62,7 @@ export function checkPodCertificateRequest(request: AdmissionRequest, caller: Ca
   return checkSigner(request, caller, pod, spec);
 }
 
-/** A node may name only a signer that the pod asks for, unless RBAC allows more, as a CSI driver may need. */
+/** A node may name only a signer in the pod's volumes, unless RBAC allows another, such as for a CSI driver. */
 function checkSigner(
   { user, namespace }: AdmissionRequest,
   { authorizer }: Caller,

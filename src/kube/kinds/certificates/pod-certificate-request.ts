@@ -98,7 +98,7 @@ function validate({ spec }: PodCertificateRequest): FieldError[] {
   return errors;
 }
 
-/** A request is answered once, and the answer never changes. */
+/** A signer sets the status once, and the status is then immutable. */
 function validateStatus(object: PodCertificateRequest, old: PodCertificateRequest): FieldError[] {
   const { conditions, ...certificate } = object.status ?? {};
   const errors = [...outcomeErrors(object), ...conditionErrors(conditions, "status.conditions")];

@@ -1,5 +1,5 @@
 /**
- * Collects the files of a projected volume's trust bundles and certificates. A source that has nothing to offer keeps the
+ * Collects the files of a projected volume's trust bundles and certificates. A source that has no content keeps the
  * files that the volume already has, so that the rest of the volume, such as a token, is still updated.
  */
 import { aggregateMessages } from "#kube/kinds/field-error.ts";
