@@ -99,6 +99,8 @@ test("during a resize, a pod occupies the largest of its totals, and not of each
     assert.deepEqual(occupied(asking("1", "4"), { ...status, conditions }, totalOf), { cpu: "3" });
     // A container without a status counts with its desired amount in each total.
     assert.deepEqual(occupied(asking("1", "1", "1"), status, totalOf), { cpu: "4" });
+    // Otherwise an infeasible resize would hide a container that has not started from quotas and the scheduler.
+    assert.deepEqual(occupied(asking("1", "4", "1"), { ...status, conditions }, totalOf), { cpu: "4" });
   }
 });
 

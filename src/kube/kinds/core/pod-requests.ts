@@ -103,10 +103,12 @@ export function resizeStages(spec: PodSpec, status: PodStatus | undefined): PodS
     };
   // Each stage inherits what the kubelet does not report from the stage before it.
   const stage = (reported: (report: Report) => Resources): PodSpec => {
-    const atStage = (container: Container): Container => ({
-      ...container,
-      resources: { ...desiredOf(container), ...reported(reportOn(container, status) ?? {}) },
-    });
+    const atStage = (container: Container): Container => {
+      const report = reportOn(container, status) ?? {};
+      // The kubelet reports no amounts before a container starts, but has reserved them.
+      if ((report.resources ?? report.allocatedResources) === undefined) return container;
+      return { ...container, resources: { ...desiredOf(container), ...reported(report) } };
+    };
     const containers = spec.containers.map(atStage);
     return { ...spec, ...podLevel, containers, initContainers: spec.initContainers?.map(atStage) ?? [] };
   };
