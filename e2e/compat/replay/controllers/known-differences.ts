@@ -1,4 +1,5 @@
 /** Removes from objects what Kubernetes 1.37 adds, because the recordings are of earlier versions. */
+import { replacesUnavailableAnnotation } from "#control-plane/controllers/workloads/stateful-set-steps.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { getPath, mapStrings, removePath } from "../json.ts";
 
@@ -20,5 +21,11 @@ export function withoutNewerBehavior(original: KubeObject): KubeObject {
     delete status.observedGeneration;
   const budget = "spec.updateStrategy.rollingUpdate.maxUnavailable";
   if (kind === "StatefulSet" && getPath(object, budget) === 1) removePath(object, budget);
+  // Trivet's own mark for the rollouts that follow the rule of 1.37.
+  const { annotations = {} } = object.metadata;
+  if (replacesUnavailableAnnotation in annotations) {
+    delete annotations[replacesUnavailableAnnotation];
+    if (Object.keys(annotations).length === 0) delete object.metadata.annotations;
+  }
   return object;
 }

@@ -4,10 +4,16 @@
  * until the ones before it are done, and a pod starts only if all lower ones are healthy.
  */
 import { resolveIntOrPercent } from "#kube/kinds/int-or-string.ts";
-import type { Pod, StatefulSet } from "#kube/kinds/resources.ts";
+import type { ControllerRevision, Pod, StatefulSet } from "#kube/kinds/resources.ts";
 import { isTerminating } from "../owner.ts";
 import { isPodActive, isPodAvailable, isPodFinished } from "../pod.ts";
 import { revisionLabel } from "./revision-history.ts";
+
+/**
+ * Marks a revision whose rollout replaces unavailable pods without waiting for their turn. Releases up to 0.4.0 kept
+ * such pods and set no mark, so an upgrade does not restart the pods of a rollout that is stuck.
+ */
+export const replacesUnavailableAnnotation = "trivet.dev/replaces-unavailable";
 
 export interface Member {
   ordinal: number;
@@ -23,11 +29,11 @@ export type Step =
   | { type: "create"; ordinal: number }
   | ({ type: "provision" | "repair" | "retire" | "delete" } & Member);
 
-/** `members` are sorted by ordinal, and `latest` names the revision of the set's template. */
+/** `members` are sorted by ordinal, and `latest` is the revision of the set's template. */
 export function* nextSteps(
   set: StatefulSet,
   members: readonly Member[],
-  latest: string,
+  latest: ControllerRevision,
   nowMs: number,
 ): Iterable<Step> {
   const isOrdered = set.spec.podManagementPolicy !== "Parallel";
@@ -75,7 +81,7 @@ export function isSurplus(set: StatefulSet, { ordinal }: { ordinal: number }): b
 function podsToReplace(
   set: StatefulSet,
   range: ReadonlyMap<number, Pod>,
-  latest: string,
+  { metadata: latest }: ControllerRevision,
   isHealthy: (pod: Pod) => boolean,
 ): Member[] {
   const { replicas = 1, updateStrategy } = set.spec;
@@ -85,19 +91,21 @@ function podsToReplace(
   const fromHighest = [...range].map(([ordinal, pod]) => ({ ordinal, pod })).reverse();
   const healthy = fromHighest.filter(({ pod }) => isHealthy(pod));
   const outdated = fromHighest.filter(
-    ({ ordinal, pod }) => ordinal >= start + partition && pod.metadata.labels?.[revisionLabel] !== latest,
+    ({ ordinal, pod }) =>
+      ordinal >= start + partition && pod.metadata.labels?.[revisionLabel] !== latest.name,
   );
   if (maxUnavailable !== undefined) {
     const budget =
       Math.max(resolveIntOrPercent(maxUnavailable, replicas, false), 1) - (replicas - healthy.length);
+    const active = outdated.filter(({ pod }) => isPodActive(pod));
     // Replacing a pod that is unavailable already costs nothing, and lets a rollout recover from a broken template.
-    return [
-      ...outdated.filter(({ pod }) => isPodActive(pod) && !isHealthy(pod)),
-      ...outdated.filter(({ pod }) => isHealthy(pod)).slice(0, Math.max(budget, 0)),
-    ];
+    const isMarked = latest.annotations?.[replacesUnavailableAnnotation] !== undefined;
+    const { free = [], budgeted = [] } = Object.groupBy(active, ({ pod }) =>
+      isMarked && !isHealthy(pod) ? "free" : "budgeted",
+    );
+    return [...free, ...budgeted.slice(0, Math.max(budget, 0))];
   }
-  // A set without the field may predate its default, and an upgrade must not restart its unready pods. The highest
-  // outdated pod goes, healthy or not, once every ordinal above it has a healthy pod.
+  // The highest outdated pod goes, healthy or not, once every ordinal above it has a healthy pod.
   const [next] = outdated;
   if (next === undefined || !isPodActive(next.pod)) return [];
   return healthy.filter(({ ordinal }) => ordinal > next.ordinal).length === end - 1 - next.ordinal

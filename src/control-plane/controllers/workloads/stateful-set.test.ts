@@ -349,6 +349,30 @@ test("a set that predates the default of maxUnavailable keeps its unready pods u
   assert.deepEqual(deletedInParallel(4, {}, [0, 2]), [3]);
 });
 
+test("a rollout that an earlier release began keeps its unready pods, until the template changes again", () => {
+  const world = running({ replicas: 3, podManagementPolicy: "Parallel" });
+  for (const name of ["db-0", "db-2"]) setPod(world, name, "Running");
+  change(world, { template: template("b"), updateStrategy: { type: "OnDelete" } });
+  run(world);
+  for (const revision of world.list(controllerRevisions))
+    world.put(controllerRevisions, { ...revision, metadata: { ...revision.metadata, annotations: {} } });
+  const rollingUpdate = { partition: 0, maxUnavailable: 2 };
+  change(world, { updateStrategy: { type: "RollingUpdate", rollingUpdate } });
+  assert.deepEqual(podSteps(run(world)), []);
+  change(world, { template: template("c") });
+  const steps = podSteps(world.runOnce(statefulSetController, "default/db"));
+  assert.deepEqual(steps, ["delete Pod db-2", "delete Pod db-0"]);
+});
+
+test("with Parallel, an outdated pod that fails during a rollout is replaced", () => {
+  const updateStrategy = { type: "RollingUpdate", rollingUpdate: { partition: 0, maxUnavailable: 1 } };
+  const world = running({ replicas: 3, podManagementPolicy: "Parallel", updateStrategy });
+  change(world, { template: template("b") });
+  run(world);
+  setPod(world, "db-0", "Running");
+  assert.deepEqual(podSteps(run(world)), ["delete Pod db-0", "create Pod db-0"]);
+});
+
 test("an update never deletes an available pod beyond maxUnavailable", () => {
   const all = [0, 1, 2, 3];
   const budgets = fc.record({ maxUnavailable: fc.integer({ min: 1, max: 4 }), partition: fc.nat(4) });

@@ -32,7 +32,7 @@ import { isEmptySelector } from "../selector.ts";
 import { podFromTemplate } from "./pod-control.ts";
 import { revisionLabel, syncHistory, templateOf, truncateHistory } from "./revision-history.ts";
 import { applyRetention, claimName, createClaims, hasDoomedClaim, podName } from "./stateful-set-claims.ts";
-import { nextSteps, rangeOf } from "./stateful-set-steps.ts";
+import { nextSteps, rangeOf, replacesUnavailableAnnotation } from "./stateful-set-steps.ts";
 import type { Member, Step } from "./stateful-set-steps.ts";
 
 /** An update moves the pods from the `current` revision to the `latest`. */
@@ -74,14 +74,12 @@ export const statefulSetController: Controller = {
     const history = yield* syncHistory({ view, resource: statefulSets, owner: set, collisionCount, labels });
     if (history === "collision")
       return yield* saveStatus(set, { ...set.status, collisionCount: collisionCount + 1 });
-    const latest = history.current;
+    const latest = yield* markNewRollout(set, history.current, owned);
     const current = history.all.find(({ metadata }) => metadata.name === currentRevision) ?? latest;
     const revisions = { current, latest };
 
     try {
-      const steps = isTerminating(set)
-        ? []
-        : nextSteps(set, membersOf(set, owned), latest.metadata.name, nowMs);
+      const steps = isTerminating(set) ? [] : nextSteps(set, membersOf(set, owned), latest, nowMs);
       for (const step of steps) yield* take(view, set, revisions, step);
     } finally {
       owned = controlledBy(view, pods, set).filter(matches);
@@ -96,6 +94,21 @@ export const statefulSetController: Controller = {
     if (delayMs !== undefined) yield* requeueAfter(delayMs);
   },
 };
+
+/** A rollout is new until the status names its revision, so the mark must be written before the status. */
+function* markNewRollout(
+  { spec, status }: StatefulSet,
+  latest: ControllerRevision,
+  owned: readonly Pod[],
+): Plan<ControllerRevision> {
+  const { name, uid, annotations } = latest.metadata;
+  const isFirstRevision = status.updateRevision === undefined && owned.length === 0;
+  const isNew = status.updateRevision !== name && !isFirstRevision;
+  if (spec.podManagementPolicy !== "Parallel" || !isNew || annotations?.[replacesUnavailableAnnotation])
+    return latest;
+  const metadata = { uid, annotations: { [replacesUnavailableAnnotation]: "true" } };
+  return yield* patch(controllerRevisions, latest, "merge", { metadata });
+}
 
 const verbs: Partial<Record<Step["type"], string>> = { create: "Create", repair: "Update", delete: "Delete" };
 
