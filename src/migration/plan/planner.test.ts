@@ -362,6 +362,23 @@ test("node names keep resolving, CronJobs keep their zone, and users of the old 
   );
 });
 
+test("a workload that its autoscaler has scaled to zero gets one replica, and a paused one stays at zero", () => {
+  const replicasAfter = (status: string, replicas: number) => {
+    const scaleTargetRef = { apiVersion: "apps/v1", kind: "Deployment", name: "web" };
+    const scaler = make("HorizontalPodAutoscaler a/scaler", {
+      apiVersion: "autoscaling/v2",
+      spec: { scaleTargetRef },
+      status: { conditions: [{ type: "ScaledToZero", status }] },
+    });
+    const plan = planFor([k3s, scaler, make("Deployment a/web", { spec: { replicas } })]);
+    return fieldOf(plan, "web", "spec", "replicas");
+  };
+  assert.deepEqual(
+    [replicasAfter("True", 0), replicasAfter("False", 0), replicasAfter("True", 3)],
+    [1, 0, 3],
+  );
+});
+
 test("a new cluster gets coredns-custom unchanged, and the unsupported parts are reported", () => {
   const data = { "a.override": "rewrite name a b\nwhoami" };
   const plan = planFor([make("ConfigMap kube-system/coredns-custom", { data }, { labels: { team: "a" } })]);

@@ -1,11 +1,12 @@
-/** Prepares Jobs, CronJobs and pods, and reports what workloads need from their hosts. */
+/** Prepares Jobs, CronJobs, pods and autoscaled workloads, and reports what workloads need from their hosts. */
 import { defaultPorts } from "#cluster/state/defaults.ts";
 import { valueIn } from "#kube/contracts/config-key.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { isTimeZone } from "#kube/kinds/time-zone.ts";
+import type { HorizontalPodAutoscalerSpec } from "#kube/kinds/types/autoscaling-v2.d.ts";
 import type { CronJobSpec, JobStatus } from "#kube/kinds/types/batch-v1.d.ts";
-import { valueAt } from "#ops/undo/plan/content.ts";
+import { hasScaledToZero, valueAt } from "#ops/undo/plan/content.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import { isControlled } from "#ops/undo/plan/identity.ts";
 import { isFinishedJob, prepareJob, preparePod } from "#ops/undo/plan/special-kinds.ts";
@@ -33,6 +34,7 @@ export function translateWorkloads(draft: Draft, selection: Selection, timeZone:
   // The writer resumes a CronJob after it has restored the time of its last run.
   for (const object of draft.objects("CronJob.batch")) specOf<CronJobSpec>(object).suspend = true;
   keepTimeZone(draft, timeZone);
+  keepAutoscaling(draft);
   checkApiPort(draft);
   checkHostPaths(draft);
   draft.report(
@@ -67,6 +69,18 @@ function keepTimeZone(draft: Draft, sourceZone: string | undefined): void {
       spec.timeZone = sourceZone;
       notes.push(`gets the source's time zone, ${sourceZone}`);
     } else notes.push(`has no timeZone, and runs in ${zone}`);
+  }
+}
+
+/** An autoscaler is copied without its status, and would take its own zero for a user's request to pause. */
+function keepAutoscaling(draft: Draft): void {
+  for (const { past } of draft.copies("HorizontalPodAutoscaler.autoscaling")) {
+    if (!hasScaledToZero(past)) continue;
+    const { name, ...type } = specOf<HorizontalPodAutoscalerSpec>(past).scaleTargetRef!;
+    const target = draft.copyOf({ ...type, metadata: { name, namespace: past.metadata.namespace! } });
+    if (target === undefined || valueAt(target.object, ["spec", "replicas"]) !== 0) continue;
+    specOf<{ replicas: number }>(target.object).replicas = 1;
+    target.notes.push("starts with one replica, because zero would pause its autoscaler");
   }
 }
 

@@ -101,15 +101,15 @@ function hasClusterIp(service: KubeObject): boolean {
 function isAutoscaled(object: KubeObject, timeline: Timeline): boolean {
   const isZero = (valueAt(object, ["spec", "replicas"]) ?? 0) === 0;
   return timeline.allCurrent("HorizontalPodAutoscaler.autoscaling").some((scaler) => {
-    const conditions = (valueAt(scaler, ["status", "conditions"]) ?? []) as {
-      type: string;
-      status: string;
-    }[];
-    if (isZero && !conditions.some(({ type, status }) => type === "ScaledToZero" && status === "True"))
-      return false;
+    if (isZero && !hasScaledToZero(scaler)) return false;
     const target = valueAt(scaler, ["spec", "scaleTargetRef"]) as { kind: string; name: string };
     return toId(typeOf(target), scaler.metadata.namespace, target.name) === idOf(object);
   });
+}
+
+export function hasScaledToZero(scaler: KubeObject): boolean {
+  const conditions = (valueAt(scaler, ["status", "conditions"]) ?? []) as { type: string; status: string }[];
+  return conditions.some(({ type, status }) => type === "ScaledToZero" && status === "True");
 }
 
 export function valueAt(object: Fields, path: Path): unknown {
