@@ -4,6 +4,7 @@ import { claimKeysOf, poolKey } from "#kube/kinds/resource/claim-consumers.ts";
 import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
 import type { Pod, ResourceClaim, ResourceSlice } from "#kube/kinds/resources.ts";
 import { controllerOf, orphanIndexKey } from "./owner.ts";
+import { claimKeysOfPod } from "./pod.ts";
 
 /**
  * - controller: objects by the UID of their controller, or by `orphanIndexKey` if they have none.
@@ -12,6 +13,7 @@ import { controllerOf, orphanIndexKey } from "./owner.ts";
  * - held: Services by their cluster IPs and node ports.
  * - podBlock: nodes by their pod CIDRs.
  * - devices: pods by the keys of their ResourceClaims; ResourceClaims and ResourceSlices by pool.
+ * - claims: pods by the keys of their PVCs.
  * - node: pods and VolumeAttachments by node name.
  */
 export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readonly string[]>> = {
@@ -44,6 +46,8 @@ export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readon
     const results = (object as Partial<ResourceClaim>).status?.allocation?.devices.results ?? [];
     return results.map((each) => poolKey(each.driver, each.pool));
   },
+  claims: (object) =>
+    object.kind === "Pod" && object["spec"] !== undefined ? [...claimKeysOfPod(object as Pod)] : [],
   node(object) {
     if (object.kind !== "Pod" && object.kind !== "VolumeAttachment") return [];
     const { nodeName } = (object["spec"] ?? {}) as { nodeName?: string };

@@ -6,7 +6,7 @@
 import { persistentVolumeClaims, pods } from "#kube/kinds/resources.ts";
 import type { PersistentVolumeClaim, Pod } from "#kube/kinds/resources.ts";
 import { findCondition, setCondition } from "../conditions.ts";
-import { updateStatus } from "../controller.ts";
+import { keyOf, updateStatus } from "../controller.ts";
 import type { Plan, View } from "../controller.ts";
 import { controllerOf } from "../owner.ts";
 import { isPodFinished } from "../pod.ts";
@@ -28,7 +28,9 @@ const unused = {
 export function* reportUsage(view: View, claim: PersistentVolumeClaim, nowMs: number): Plan {
   const { metadata, status } = claim;
   if (status.phase !== "Bound" || metadata.deletionTimestamp !== undefined) return;
-  const isUsed = view.list(pods, metadata.namespace).some((pod) => refersTo(pod, claim) && !hasEnded(pod));
+  const isUsed = view
+    .byIndex(pods, "claims", keyOf(claim))
+    .some((pod) => refersTo(pod, claim) && !hasEnded(pod));
   const condition = isUsed ? used : unused;
   if (findCondition(status.conditions, type)?.status === condition.status) return;
   const conditions = setCondition(status.conditions, condition, nowMs);

@@ -26,7 +26,7 @@ export const claimProtectionController: Controller = {
     const { namespace, name } = splitKey(key);
     const claim = view.get(persistentVolumeClaims, namespace, name);
     if (claim === undefined) return;
-    const inUse = (): boolean => view.list(pods, namespace).some((pod) => usesClaim(pod, name));
+    const inUse = (): boolean => view.byIndex(pods, "claims", key).some((pod) => usesClaim(pod, name));
     const { deletionTimestamp, finalizers = [] } = claim.metadata;
     if (deletionTimestamp !== undefined && finalizers.includes(claimFinalizer) && !inUse()) {
       // The pod cache may lag behind the PVC cache, and releasing the PVC may delete its data.
@@ -78,9 +78,8 @@ function usesClaim(pod: Pod, claimName: string): boolean {
   return (pod.spec.volumes ?? []).some((each) => each.persistentVolumeClaim?.claimName === claimName);
 }
 
-/** After an interrupted watch, a pod that was replaced under its name can appear as an update. */
 function mayChangeUsage(pod: Pod | undefined, old: Pod | undefined): boolean {
-  if (pod === undefined || old === undefined || pod.metadata.uid !== old.metadata.uid) return true;
+  if (pod === undefined || old === undefined) return true;
   return isShutDown(pod) !== isShutDown(old) || hasEnded(pod) !== hasEnded(old);
 }
 
