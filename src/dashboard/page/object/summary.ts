@@ -120,7 +120,8 @@ function conditionsCard({ object }: Subject, nowMs: number): View | undefined {
   const items = all.map((each) => {
     const { type = "", status = "", message, lastTransitionTime: since } = each ?? {};
     const isHealthy =
-      (status === "True") !== /Pressure|Unavailable|Fail|Degraded|Disruption|Unused|ScaledToZero/.test(type);
+      (status === "True") !==
+      /Pressure|Unavailable|Fail|Degraded|Disruption|Eviction|Unused|ScaledToZero/.test(type);
     return li(
       {},
       time({}, since && texts.ago(formatAge(since, nowMs))),
