@@ -54,3 +54,11 @@ export function ignoredFields(
   const owner = all.find((each) => each.metadata.uid === metadata.ownerReferences?.[0]?.uid);
   return kind === "ControllerRevision" && owner?.metadata.deletionTimestamp ? /^/ : undefined;
 }
+
+/** The signatures of the differences between Kubernetes 1.34, whose binaries the tests install, and 1.36. */
+export const versionDifferences = new Set([
+  // The scheduler's resource scores have changed.
+  "Pod spec.nodeName",
+  // 1.34 keeps the nomination of a pod whose claim is deleted while it waits for provisioning.
+  "Pod status.nominatedNodeName",
+]);
