@@ -171,7 +171,8 @@ export class ObjectStore {
       current !== undefined &&
       (current.codec !== codec || current.mayEqual(value)) &&
       sameObject(current, decision.object) &&
-      !current.hasOutdatedVersion &&
+      // A deletion keeps the stored version, so repeating it changes nothing.
+      !(current.hasOutdatedVersion && codec === location.stored.codec) &&
       !(await this.#backend.hasOutdatedEncryption?.(key))
     ) {
       if (isFresh || control.dryRun === true) return { entry: current, deleted: false, revision };

@@ -320,6 +320,7 @@ test("a webhook Service is called at its endpoint and verified by its DNS name",
 });
 
 test("old objects stay readable in both versions after the storage version changes", async () => {
+  await call("PATCH", `${v1}/svc`, { metadata: { finalizers: ["example.com/wait"] } }, mergePatch);
   const versions = (crdWithConversion({}, "v2") as CustomResourceDefinition).spec.versions;
   const patched = await call("PATCH", `${crds}/addresses.example.com`, { spec: { versions } }, mergePatch);
   assert.deepEqual((patched.body as unknown as CustomResourceDefinition).status?.storedVersions, [
@@ -343,8 +344,9 @@ test("old objects stay readable in both versions after the storage version chang
     ["example.com/v1", { host: "h", port: 1 }],
   ]);
   // An object that waits for a finalizer is written back in the version in which it was stored.
-  await call("PATCH", `${v1}/svc`, { metadata: { finalizers: ["example.com/wait"] } }, mergePatch);
-  await call("DELETE", `${v1}/svc`);
+  const marked = await call("DELETE", `${v1}/svc`);
+  const repeated = await call("DELETE", `${v1}/svc`);
+  assert.deepEqual([repeated.status, repeated.body["metadata"]], [200, marked.body["metadata"]]);
   await call("PATCH", `${v2}/svc`, { metadata: { finalizers: null } }, mergePatch);
   assert.equal((await call("GET", `${v1}/svc`)).status, 404);
 });
