@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { controllersUser } from "#apiserver/auth/own-identities.ts";
 import { minimalObject } from "#apiserver/server/minimal-objects.test-support.ts";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
 import { kubernetesMin, kubernetesVersion } from "#lib/base/version.ts";
@@ -124,6 +125,15 @@ test("newer APIs are refused while a node runs an earlier release, unless the ob
       named,
     );
   }
+  // A stored workload must be able to replace its pods. Any user can claim an owner, and add-ons apply users' manifests.
+  const ownerReferences = [{ apiVersion: "batch/v1", kind: "Job", name: "a", uid: "1", controller: true }];
+  const [ownerless, owned] = [{}, { ownerReferences }].map((metadata) => ({
+    metadata: { name: "replacement", ...metadata },
+    spec: projecting({ podCertificate }),
+  }));
+  assert.equal((await send("POST", pods, owned)).status, 403);
+  assert.equal((await send("POST", pods, ownerless, { user: controllersUser })).status, 403);
+  assert.equal((await send("POST", pods, owned, { user: controllersUser })).status, 201);
   assert.equal((await create(drivers, "c", {})).status, 201);
   assert.equal(
     (await send("PATCH", `${drivers}/c`, { spec: { preventPodSchedulingIfMissing: true } })).status,

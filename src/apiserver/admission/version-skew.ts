@@ -9,6 +9,7 @@ import type { Node, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { firstReleaseWith } from "#lib/base/old-releases.ts";
 import { kubernetesMin, parseKubeletVersion } from "#lib/base/version.ts";
 import { skewedPodFields } from "#kube/kinds/core/skewed-pod-fields.ts";
+import { controllersGroup } from "#apiserver/auth/own-identities.ts";
 import { CacheIndex } from "#apiserver/registry/cache/cache-index.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
@@ -63,6 +64,12 @@ function newlyUsedApis({
   if (object === undefined || subresource !== "") return [];
   // A node requests certificates only for pods that exist, and these need their renewals.
   if (kind.plural === "podcertificaterequests" && user.groups.includes("system:nodes")) return [];
+  // The owner's template was admitted. One node that reports an earlier release must not stop the replacement of pods.
+  if (
+    user.groups.includes(controllersGroup) &&
+    object.metadata.ownerReferences?.some((each) => each.controller)
+  )
+    return [];
   return skewedApisIn(kind, object).filter(
     (api) => old === undefined || !skewedApisIn(kind, old).includes(api),
   );
