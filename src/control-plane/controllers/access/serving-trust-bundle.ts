@@ -49,9 +49,11 @@ function* planBundle(view: View, trustBundle: string): Plan {
     });
   else if (found.spec.trustBundle !== trustBundle) yield* update(clusterTrustBundles, { ...found, spec });
   // The others are deleted last, so that pods always find a bundle.
-  for (const other of published)
-    if (other.metadata.name !== name && !other.metadata.deletionTimestamp)
-      yield* ignoreNotFound(remove(clusterTrustBundles, other));
+  for (const other of published.filter(({ metadata }) => metadata.name !== name))
+    if (!other.metadata.deletionTimestamp) yield* ignoreNotFound(remove(clusterTrustBundles, other));
+    // Pods still read a bundle that a finalizer keeps.
+    else if (other.spec.trustBundle !== trustBundle)
+      yield* ignoreNotFound(update(clusterTrustBundles, { ...other, spec }));
 }
 
 function isTooOld(node: Node | undefined): boolean {
