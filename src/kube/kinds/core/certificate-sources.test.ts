@@ -93,7 +93,7 @@ test("an empty selector, which selects all bundles, stays distinct from no selec
   assert.deepEqual((decoded as typeof template).spec.volumes[0].projected.sources, sources);
 });
 
-test("a mirror pod or static pod cannot have these sources", () => {
+test("a mirror pod cannot have these sources", () => {
   assert.equal(firstReferencedResource(podWith({ podCertificate: certificate })), "podcertificates");
   assert.equal(firstReferencedResource(podWith({ clusterTrustBundle: {} })), "clustertrustbundles");
 });

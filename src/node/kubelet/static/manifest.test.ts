@@ -28,3 +28,14 @@ test("a static pod keeps the pod-level defaults and QoS class that it had in Kub
     assert.deepEqual([pod.spec.resources, qosClassOf(pod)], [defaulted, qosClass]);
   }
 });
+
+test("a static pod runs without its trust bundles and certificates, as it did in Kubernetes 1.36", () => {
+  const sources = [
+    { clusterTrustBundle: { name: "a", path: "ca.pem" } },
+    { podCertificate: { signerName: "a.example/b", keyType: "ED25519", credentialBundlePath: "tls.pem" } },
+  ];
+  const spec = { volumes: [{ name: "v", projected: { sources } }], containers: [{ name: "c", image: "i" }] };
+  const text = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "a" }, spec });
+  const pod = staticPodOf({ path: "/a.yaml", text }, "node");
+  assert.deepEqual(pod.spec.volumes?.[0]?.projected?.sources, [{}, {}]);
+});

@@ -46,6 +46,11 @@ export function staticPodOf({ path, text }: ConfigFile, nodeName: string): Pod {
   podKind.applyDefaults?.(pod);
   defaultLimitedPodResources(pod.spec);
   podKind.dropDisabledFields?.(pod);
+  // Earlier releases dropped these sources too. Refusing the manifest would stop its pod at the upgrade.
+  for (const source of (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? [])) {
+    delete source.clusterTrustBundle;
+    delete source.podCertificate;
+  }
   const [problem] = validateStaticPod(pod);
   if (problem !== undefined) throw new Error(problem);
   return pod;
