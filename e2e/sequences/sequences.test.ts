@@ -30,7 +30,8 @@ test("the sweep's seeds take every kind of step at least ten times", () => {
   for (const kind of stepKinds) assert.ok(steps.filter((each) => each.kind === kind).length >= 10, kind);
 });
 
-describe("sequences", { skip: skipUnlessRoot, concurrency: 6 }, () => {
+// Every running lab uses CPU, so more of them at once would only lengthen each one.
+describe("sequences", { skip: skipUnlessRoot, concurrency: 3 }, () => {
   for (const seed of seeds) test(`seed ${seed}`, () => runSequence(`seed ${seed}`, generateSteps(seed)));
   for (const [title, steps] of Object.entries(regressions))
     test(title, () => runSequence(title, parseSteps(steps)));
