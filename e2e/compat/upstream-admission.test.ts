@@ -342,8 +342,9 @@ async function commonKinds(): Promise<{ path: string; body: { metadata: JsonObje
     const [root, apiVersion] = group === "" ? ["api", version] : ["apis", `${group}/${version}`];
     const path = `/${root}/${apiVersion}/${namespaced ? "namespaces/default/" : ""}${plural}`;
     const body = minimalObject(apiVersion, kind, plural);
-    if (verbs.includes("list") && (await dryRun(servers.upstream, path, body)) === "201")
-      found.push({ path, body });
+    if (!verbs.includes("list")) continue;
+    const { status } = await servers.upstream.request("POST", `${path}?dryRun=All`, body);
+    if (status === 201) found.push({ path, body });
   }
   assert.ok(found.length > 40, `only ${found.length} kinds`);
   return found;

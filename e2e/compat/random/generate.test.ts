@@ -34,13 +34,15 @@ const exceptions = [
   ...["priority", "preemptionPolicy", "overhead", "serviceAccount", "ephemeralContainers"].map(
     (field) => `PodSpec.${field}`,
   ),
-  // Devices have recordings of their own, only the kubelet reads the override, and groups need a feature gate.
-  ...["resourceClaims", "hostnameOverride", "schedulingGroup"].map((field) => `PodSpec.${field}`),
+  // Devices have recordings of their own, only the kubelet reads the override, and the others need feature gates.
+  ...["resourceClaims", "hostnameOverride", "schedulingGroup", "evictionResponders"].map(
+    (field) => `PodSpec.${field}`,
+  ),
+  "JobSpec.scheduling",
   // Scenarios share a cluster, so the API server must choose their ports.
   "ServicePort.nodePort",
   "ServiceSpec.healthCheckNodePort",
-  // Only the kubelet reads the first. The others need a feature gate.
-
+  // Only the kubelet reads the first. The others need a feature gate in upstream's test binaries.
   "CSIDriverSpec.serviceAccountTokenInSecrets",
   "CSIDriverSpec.preventPodSchedulingIfMissing",
   "TypedObjectReference.namespace",
