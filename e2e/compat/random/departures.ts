@@ -45,6 +45,12 @@ const rules: Record<string, (departure: Departure) => boolean> = {
     some(missing, /^\+ .*"ReplicaSetUpdated"/) &&
     all(lines, /^. Deployment\/\S+ status.conditions.Progressing /),
 
+  "a paused Deployment keeps its only ReplicaSet": ({ actions, missing, unexpected }) =>
+    has(actions, "body.spec.paused") &&
+    some(missing, /^removed ReplicaSet\//) &&
+    some(unexpected, /^\+ ReplicaSet\/\S+ spec.replicas = [1-9]/) &&
+    !some(missing, /^created /),
+
   "an unavailable old pod stays": ({ actions, earlier, missing, unexpected }) => {
     const counts =
       /^. (Deployment|ReplicaSet)\/\S+ (spec.replicas|status.(r|(fullyLabeled|terminating|unavailable)R)eplicas) /;
@@ -89,9 +95,11 @@ const rules: Record<string, (departure: Departure) => boolean> = {
     );
   },
 
-  "a StatefulSet that cannot create a pod keeps its revisions": ({ actions, own, missing, unexpected }) =>
-    actions.some((action) => getPath(action, "create.kind") === "StatefulSet") &&
-    some(own, /^\+ StatefulSet\/\S+ status.replicas = 0$/) &&
+  "a StatefulSet that cannot create a pod keeps its revisions": ({ own, history, missing, unexpected }) =>
+    [...history, ...own]
+      .findLast((line) => /^\+ StatefulSet\/\S+ status.replicas /.test(line))
+      ?.endsWith(" 0") === true &&
+    some(history, /^- Pod\/\S+ metadata.ownerReferences /) &&
     some(missing, /^- ControllerRevision\/\S+ revision /) &&
     all(missing, /^- ControllerRevision\//) &&
     all(unexpected, /^\+ ControllerRevision\/\S+ metadata.ownerReferences /),
@@ -141,6 +149,11 @@ const rules: Record<string, (departure: Departure) => boolean> = {
   "topology spread is retried when a pod starts to terminate": (departure) =>
     some(departure.own, /^\+ Pod\/\S+ metadata.deletionTimestamp /) &&
     isPlacedSooner(departure, "topology spread constraints"),
+
+  "pod affinity with a namespace selector is retried when a pod is bound": (departure) =>
+    some(departure.own, /^\+ Pod\/\S+ spec.nodeName /) &&
+    JSON.stringify(departure.earlier).includes('"namespaceSelector"') &&
+    isPlacedSooner(departure, "pod affinity rules"),
 
   "an attach limit is retried when a VolumeAttachment is removed": (departure) =>
     some(departure.own, /^removed VolumeAttachment\//) && isPlacedSooner(departure, "max volume count"),
