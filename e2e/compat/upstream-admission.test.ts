@@ -15,6 +15,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { hasUpstream } from "../../scripts/upstream.ts";
 import { startServerPair } from "./upstream/server-pair.ts";
 import type { ServerPair } from "./upstream/server-pair.ts";
+import type { Json } from "./upstream/mutations.ts";
 import type { Server } from "./upstream/server.ts";
 
 const core = "/api/v1/namespaces/default";
@@ -343,7 +344,7 @@ async function commonKinds(): Promise<{ path: string; body: { metadata: JsonObje
     const path = `/${root}/${apiVersion}/${namespaced ? "namespaces/default/" : ""}${plural}`;
     const body = minimalObject(apiVersion, kind, plural);
     if (!verbs.includes("list")) continue;
-    const { status } = await servers.upstream.request("POST", `${path}?dryRun=All`, body);
+    const { status } = await servers.upstream.request("POST", `${path}?dryRun=All`, body as Json);
     if (status === 201) found.push({ path, body });
   }
   assert.ok(found.length > 40, `only ${found.length} kinds`);
