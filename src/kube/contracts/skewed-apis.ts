@@ -5,6 +5,14 @@
 import { isObject } from "#lib/base/json.ts";
 import { workloadResources } from "#kube/kinds/core/workload-templates.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import {
+  clusterTrustBundles,
+  csiDrivers,
+  deviceTaintRules,
+  horizontalPodAutoscalers,
+  podCertificateRequests,
+  storageVersionMigrations,
+} from "#kube/kinds/resources.ts";
 import { podSignerName } from "./pod-certificates.ts";
 import { servingSignerName } from "./serving-trust-bundle.ts";
 
@@ -42,26 +50,14 @@ const podSpecs = [
 
 export const skewedApis: readonly SkewedApi[] = [
   // An earlier release keeps the stored objects of these kinds, but neither serves them nor acts on them.
-  { group: "certificates.k8s.io", version: "v1", plural: "clustertrustbundles" },
-  { group: "certificates.k8s.io", version: "v1", plural: "podcertificaterequests" },
-  { group: "resource.k8s.io", version: "v1", plural: "devicetaintrules" },
-  { group: "storagemigration.k8s.io", version: "v1", plural: "storageversionmigrations" },
+  clusterTrustBundles,
+  podCertificateRequests,
+  deviceTaintRules,
+  storageVersionMigrations,
   // An earlier leader would scale the target to zero, and never up again.
-  {
-    group: "autoscaling",
-    version: "v2",
-    plural: "horizontalpodautoscalers",
-    path: "spec.minReplicas",
-    values: [0],
-  },
+  { ...horizontalPodAutoscalers, path: "spec.minReplicas", values: [0] },
   // An earlier API server drops the field, and an earlier scheduler ignores it.
-  {
-    group: "storage.k8s.io",
-    version: "v1",
-    plural: "csidrivers",
-    path: "spec.preventPodSchedulingIfMissing",
-    values: [true],
-  },
+  { ...csiDrivers, path: "spec.preventPodSchedulingIfMissing", values: [true] },
   ...podSpecs.flatMap(({ group, plural, path }) =>
     podFields.map((field) => ({ group, version: "v1", plural, ...field, path: `${path}.${field.path}` })),
   ),
