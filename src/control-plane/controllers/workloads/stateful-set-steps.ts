@@ -10,7 +10,7 @@ import { isPodActive, isPodAvailable, isPodFinished } from "../pod.ts";
 import { revisionLabel } from "./revision-history.ts";
 
 /**
- * Marks a revision whose rollout replaces unavailable pods without waiting for their turn. Releases up to 0.4.0 kept
+ * Marks a revision whose rollout replaces unavailable pods without waiting for their turn. Earlier releases kept
  * such pods and set no mark, so an upgrade does not restart the pods of a rollout that is stuck.
  */
 export const replacesUnavailableAnnotation = "trivet.dev/replaces-unavailable";
