@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { TestContext } from "node:test";
 import { controllersUser } from "#apiserver/auth/own-identities.ts";
 import { minimalObject } from "#apiserver/server/minimal-objects.test-support.ts";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
@@ -11,12 +12,7 @@ const resizePolicy = [{ resourceName: "cpu", restartPolicy: "NotRequired" }];
 const newer = { ...plain, hostUsers: false, containers: [{ ...container, resizePolicy }] };
 
 test("newer pod fields produce warnings while a node runs the previous release", async (t) => {
-  const api = testServer();
-  t.after(() => api.close());
-  await api.ready();
-  const send = jsonClient(api);
-  await send("POST", "/api/v1/namespaces/default/serviceaccounts", { metadata: { name: "default" } });
-  await send("POST", "/api/v1/nodes", { metadata: { name: "n" } });
+  const { send } = await serverWithNode(t);
   const setKubeletVersion = (kubeletVersion: string) =>
     send("PUT", "/api/v1/nodes/n/status", {
       metadata: { name: "n" },
@@ -50,12 +46,7 @@ test("newer pod fields produce warnings while a node runs the previous release",
 });
 
 test("newer APIs are refused while a node runs an earlier release, unless the object already uses them", async (t) => {
-  const api = testServer();
-  t.after(() => api.close());
-  await api.ready();
-  const send = jsonClient(api);
-  await send("POST", "/api/v1/namespaces/default/serviceaccounts", { metadata: { name: "default" } });
-  await send("POST", "/api/v1/nodes", { metadata: { name: "n" } });
+  const { send } = await serverWithNode(t);
   const setKubeletVersion = (kubeletVersion: string) =>
     send("PATCH", "/api/v1/nodes/n/status", { status: { nodeInfo: { kubeletVersion } } });
   const projecting = (source: object) => ({
@@ -146,3 +137,13 @@ test("newer APIs are refused while a node runs an earlier release, unless the ob
   assert.equal(warned.status, 201);
   assert.match(warned.warnings.join(), /sysctls.* first upgrade n/);
 });
+
+async function serverWithNode(t: TestContext) {
+  const api = testServer();
+  t.after(() => api.close());
+  await api.ready();
+  const send = jsonClient(api);
+  await send("POST", "/api/v1/namespaces/default/serviceaccounts", { metadata: { name: "default" } });
+  await send("POST", "/api/v1/nodes", { metadata: { name: "n" } });
+  return { api, send };
+}
