@@ -2,6 +2,7 @@
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { issueCertificate } from "#cluster/pki/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
+import { adminKubeconfig } from "#test-cluster/kubeconfig.ts";
 
 export interface Credentials {
   url: string;
@@ -12,29 +13,14 @@ export interface Credentials {
 }
 
 export async function createAdminKubeconfig(authority: KeyAndCertificate, url: string): Promise<object> {
-  const { certificate, key } = await issueCertificate(authority, {
+  const admin = await issueCertificate(authority, {
     commonName: "kubernetes-admin",
     organizations: ["system:masters"],
     hosts: [],
     usages: ["client"],
     validDays: 1,
   });
-  const base64 = (text: string): string => Buffer.from(text).toString("base64");
-  return {
-    apiVersion: "v1",
-    kind: "Config",
-    "current-context": "test",
-    contexts: [{ name: "test", context: { cluster: "test", user: "kubernetes-admin" } }],
-    clusters: [
-      { name: "test", cluster: { server: url, "certificate-authority-data": base64(authority.certificate) } },
-    ],
-    users: [
-      {
-        name: "kubernetes-admin",
-        user: { "client-certificate-data": base64(certificate), "client-key-data": base64(key) },
-      },
-    ],
-  };
+  return adminKubeconfig(url, authority.certificate, admin);
 }
 
 /** Reads the server URL and the credentials in the form that Node's TLS options expect. */

@@ -49,6 +49,8 @@ const samples: Record<string, string> = {
   "microk8s refresh-certs": "--check",
   // It runs `start`, but has no flag that shortens its wait of two minutes.
   "microk8s start": "--help",
+  // It uses no node, and would run until it is interrupted.
+  "test-cluster": "--help",
   "images approve": `a sha256:${"0".repeat(64)}`,
   kubectl: "get nodes",
   "microk8s kubectl": "get nodes",

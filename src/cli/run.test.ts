@@ -146,7 +146,7 @@ test("Ctrl-C says what continues, after the command's own clean-up, and ends the
 test("every command says what continues after Ctrl-C, unless nothing can", () => {
   const onlyReads =
     /\b(list|get|status|check|config|schema|generate|history|sql|verify|addons|version|password|ca|completion|man|__complete|export-local|backups volumes)$/;
-  const handlesTheSignal = /\b(upgrade|serve|kubectl|helm|ctr|lab (drill|hollow|exec))$/;
+  const handlesTheSignal = /\b(upgrade|serve|test-cluster|kubectl|helm|ctr|lab (drill|hollow|exec))$/;
   const takesOneStep = /\b(add-node|certs|credentials|dashboard-proxy|lab [\w-]+)$/;
   const isInternal = /^(upgrade-(step|move)|fetch-tool|link-commands|stop-idle-containerd)$/;
   const silent = paths.filter((path) => interruptionOf(path) === undefined);

@@ -36,6 +36,10 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
     "Enable the dashboard and metrics": "--addons dashboard,metrics",
     "Preview the effect of a configuration file": "--config config.yaml --dry-run",
   },
+  "test-cluster": {
+    "Run tests against a cluster with your CRDs": "--manifests config/crd -- npm test",
+    "Run a cluster with three simulated nodes until Ctrl-C": "--nodes 3",
+  },
   demo: { "Deploy the demo and print its URL": "", "Remove the demo": "--remove" },
   status: {
     "Wait until the node is Ready": "--wait-ready --timeout 5m",

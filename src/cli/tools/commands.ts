@@ -1,5 +1,5 @@
-/** Declares the commands for kubectl, Helm, shell completion and the man page. */
-import { Argument } from "commander";
+/** Declares the commands for kubectl, Helm, test clusters, shell completion and the man page. */
+import { Argument, InvalidArgumentError } from "commander";
 import type { Command } from "commander";
 import { tools } from "#release/tools/origins.ts";
 import type { Tool } from "#release/tools/origins.ts";
@@ -14,6 +14,7 @@ export function addToolCommands(program: Command, context: CommandContext): void
       .aliases(tool === "helm" ? ["helm3"] : [])
       .description(`run ${tool} against this node; downloads ${tool} if it is not installed`)
       .action(async (args: string[]) => (await import("./kubectl.ts")).toolCommand(context, tool, args));
+  addTestClusterCommand(program, context);
   program
     .command("completion")
     .description("print the completion script for bash, zsh or fish")
@@ -39,4 +40,30 @@ export function addToolCommands(program: Command, context: CommandContext): void
       const { completionScripts: completion } = await import("../manual/completion-scripts.ts");
       await linkCommands(context.launcher, { manPage: await manPage(), completion }, flags.forNode);
     });
+}
+
+export function addTestClusterCommand(
+  program: Command,
+  context: Pick<CommandContext, "progress" | "print">,
+): void {
+  program
+    .command("test-cluster")
+    .description("run a command against a private, temporary cluster without root; no container runs")
+    .argument("[command...]", "the command to run with KUBECONFIG set (default: run until Ctrl-C)")
+    .passThroughOptions()
+    .option("--nodes <count>", "number of simulated nodes", parseNodeCount, 1)
+    .option(
+      "-f, --manifests <path>",
+      "install the CRDs and other objects in this file or directory; repeatable",
+      (path, previous?: string[]) => [...(previous ?? []), path],
+    )
+    .action(async (command: string[], flags: { nodes: number; manifests?: string[] }) => {
+      const { testCluster } = await import("../test-cluster/test-cluster.ts");
+      process.exitCode = await testCluster(command, flags, context);
+    });
+}
+
+function parseNodeCount(text: string): number {
+  if (!/^\d+$/.test(text)) throw new InvalidArgumentError("It must be a whole number.");
+  return Number(text);
 }

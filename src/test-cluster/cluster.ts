@@ -1,0 +1,59 @@
+/** Assembles a test cluster: the control plane, simulated nodes and the user's manifests. It lasts as long as the process. */
+import type { ApiClient } from "#kube/client/types.ts";
+import { nodes, serviceAccounts } from "#kube/kinds/resources.ts";
+import { HollowAgents } from "#lab/hollow/agents.ts";
+import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
+import { waitUntil } from "#lib/async/wait.ts";
+import type { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { issueForLoopback } from "./certificates.ts";
+import { adminClient, standardErrorLogger, startControlPlane } from "./control-plane.ts";
+import type { Access, ClusterSpec } from "./messages.d.ts";
+
+const compactionIntervalMs = 5 * 60_000;
+
+export async function startCluster(spec: ClusterSpec): Promise<Omit<Access, "kubeconfigPath">> {
+  const { api, backend, kubeconfig, authority } = await startControlPlane({
+    controllers: true,
+    api: {
+      hasControllers: true,
+      // The endpoints of the `kubernetes` Service may not be on loopback. This range is reserved for documentation.
+      advertise: { address: "192.0.2.1", port: 6443 },
+      agentDialer: { dial: () => Promise.reject(new Error("no container runs in a test cluster")) },
+    },
+  });
+  compactPeriodically(backend);
+  const client = adminClient(api, "trivet-test-cluster");
+  await new HollowAgents({
+    client,
+    clock: systemClock,
+    random: systemRandom,
+    logger: standardErrorLogger,
+    count: spec.nodes,
+    prefix: "node-",
+    delays: { startMs: 10, stopMs: 10 },
+  }).start();
+  if (!(await waitUntil(() => acceptsPods(client), { timeoutMs: 60_000, intervalMs: 10 })))
+    throw new Error("the nodes were not ready within 60 s");
+  const ca = authority.certificate;
+  if (spec.manifests.length > 0)
+    await (await import("./manifests.ts")).installManifests(client, spec.manifests, ca);
+  const { certificate: cert, key } = issueForLoopback(authority, "webhook");
+  return { kubeconfig, webhookTls: { cert, key, ca } };
+}
+
+async function acceptsPods(client: ApiClient): Promise<boolean> {
+  const accounts = await client.list(serviceAccounts, { namespace: "default" });
+  return (
+    accounts.items.length > 0 && (await client.list(nodes)).items.every((node) => !node.spec?.taints?.length)
+  );
+}
+
+/** The backend would otherwise keep every renewal of every Lease. */
+function compactPeriodically(backend: MemoryBackend): void {
+  let previous: number | undefined;
+  setInterval(async () => {
+    const { revision, compactRevision } = await backend.status();
+    if (previous !== undefined && previous > compactRevision) await backend.compact(previous);
+    previous = revision;
+  }, compactionIntervalMs);
+}
