@@ -3,6 +3,7 @@
  * the nodes, renews their Leases, and moves their pods through the pod lifecycle. The nodes share one informer and a
  * bounded number of concurrent writes. The API server receives the writes that as many real kubelets would send.
  */
+import { isDeepStrictEqual } from "node:util";
 import { ignoreReasons, StatusError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Random, Timer } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
@@ -12,6 +13,8 @@ import { WorkQueue } from "#lib/async/work-queue.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { microTimestamp } from "#kube/kinds/time.ts";
 import { leases, nodes, pods } from "#kube/kinds/resources.ts";
+import { crashingStatus, failureStep, isCrashing } from "./failures.ts";
+import type { FailureStep } from "./failures.ts";
 import { randomDurationMs, finishedStatus, hostIp, nextStep, nodeObject, runningStatus } from "./plan.ts";
 import type { HollowDelays, HollowNode, HollowPod, HollowStep } from "./plan.ts";
 
@@ -38,7 +41,7 @@ export class HollowAgents {
   readonly #nodes = new Map<string, HollowNode>();
   readonly #leases = new Map<string, KubeObject>();
   /** Each pod's next step and its due time, by pod key. */
-  readonly #due = new Map<string, { step: HollowStep; uid: string; atMs: number }>();
+  readonly #due = new Map<string, { step: HollowStep | FailureStep; uid: string; atMs: number }>();
   #informer: IndexedInformer<HollowPod> | undefined;
   #timers = new Set<Timer>();
   #nextPodAddress = 0;
@@ -139,17 +142,22 @@ export class HollowAgents {
     const latest = (pod ?? old) as HollowPod;
     if (!this.#nodes.has(latest.spec?.nodeName ?? "")) return;
     const key = keyOf(latest);
-    const step = pod === undefined ? undefined : nextStep(pod, this.#options.delays);
+    const step = pod === undefined ? undefined : (failureStep(pod) ?? this.#nextStep(pod));
     if (pod === undefined || step === undefined) {
       this.#due.delete(key);
       return;
     }
     const { uid } = pod.metadata;
     const existing = this.#due.get(key);
-    if (existing !== undefined && existing.uid === uid && existing.step.type === step.type) return;
+    if (existing !== undefined && existing.uid === uid && isDeepStrictEqual(existing.step, step)) return;
     const delayMs = randomDurationMs(step.afterMs, this.#options.random);
     this.#due.set(key, { step, uid, atMs: this.#options.clock.monotonicMs() + delayMs });
     this.#queue.addAfter(key, delayMs);
+  }
+
+  #nextStep(pod: HollowPod): HollowStep | undefined {
+    const step = nextStep(pod, this.#options.delays);
+    return step?.type === "finish" && isCrashing(pod) ? undefined : step;
   }
 
   async #runWorker(): Promise<void> {
@@ -188,19 +196,19 @@ export class HollowAgents {
       const status =
         due.step.type === "finish"
           ? finishedStatus(pod, due.step.exitCode, clock.nowMs())
-          : this.#runningStatus(pod);
+          : this.#startedStatus(pod, due.step.type === "crash" ? crashingStatus : runningStatus);
       await client
         .patch(pods, namespace, name, "strategic", { metadata: { uid }, status }, { subresource: "status" })
         .catch(ignoreNotFoundOrConflict);
     }
   }
 
-  #runningStatus(pod: HollowPod): object {
+  #startedStatus(pod: HollowPod, statusOf: typeof runningStatus): object {
     const { index = 0 } = this.#nodes.get(pod.spec?.nodeName ?? "") ?? {};
     // 10.128.0.0/9 does not overlap the default pod CIDR of real nodes.
     const number = this.#nextPodAddress++ % (1 << 22);
-    const podIp = `10.${128 + (number >> 16)}.${(number >> 8) & 255}.${number & 255}`;
-    return runningStatus(pod, podIp, hostIp(index), this.#options.clock.nowMs());
+    const podIp = pod.status?.podIP ?? `10.${128 + (number >> 16)}.${(number >> 8) & 255}.${number & 255}`;
+    return statusOf(pod, podIp, hostIp(index), this.#options.clock.nowMs());
   }
 
   #schedule(delayMs: number, work: () => void): void {

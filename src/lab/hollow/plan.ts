@@ -15,7 +15,12 @@ export interface HollowPod extends Namespaced {
     containers?: { name: string; image?: string }[];
     initContainers?: { name: string; image?: string }[];
   };
-  status?: { phase?: string; startTime?: string; podIP?: string };
+  status?: {
+    phase?: string;
+    startTime?: string;
+    podIP?: string;
+    containerStatuses?: { state?: { waiting?: { message?: string } } }[];
+  };
 }
 
 /** The simulated container start and stop times. */
@@ -179,7 +184,7 @@ export function randomDurationMs(medianMs: number, random: Random): number {
   return medianMs * 2 ** (random.integer(2001) / 1000 - 1);
 }
 
-function containerIdentity(pod: HollowPod, container: { name: string; image?: string }): object {
+export function containerIdentity(pod: HollowPod, container: { name: string; image?: string }): object {
   return {
     name: container.name,
     image: container.image ?? "",
