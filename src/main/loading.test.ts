@@ -23,10 +23,10 @@ test("the fast import resolver finds the same files as Node", () => {
   assert.deepEqual(found.filter(isFile), loadedBy(commandLine).filter(isFile));
 });
 
-test("a control-plane node starts without loading yaml", () => {
+test("a control-plane node starts without loading yaml or test clusters", () => {
   const node = ["./serve.ts", "./roles/control-plane.ts", "./components/node.ts"];
   assert.deepEqual(
-    loadedBy([...commandLine, ...node]).filter((url) => url.includes("/node_modules/yaml/")),
+    loadedBy([...commandLine, ...node]).filter((url) => /\/(node_modules\/yaml|test-cluster)\//.test(url)),
     [],
   );
 });

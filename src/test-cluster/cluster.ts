@@ -7,6 +7,7 @@ import { waitUntil } from "#lib/async/wait.ts";
 import type { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { issueForLoopback } from "./certificates.ts";
 import { adminClient, standardErrorLogger, startControlPlane } from "./control-plane.ts";
+import { requireLoopback } from "./loopback.ts";
 import type { Access, ClusterSpec } from "./messages.d.ts";
 
 const compactionIntervalMs = 5 * 60_000;
@@ -18,6 +19,7 @@ export async function startCluster(spec: ClusterSpec): Promise<Omit<Access, "kub
       hasControllers: true,
       // The endpoints of the `kubernetes` Service may not be on loopback. This range is reserved for documentation.
       advertise: { address: "192.0.2.1", port: 6443 },
+      checkHost: requireLoopback,
       agentDialer: { dial: () => Promise.reject(new Error("no container runs in a test cluster")) },
     },
   });

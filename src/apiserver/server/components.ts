@@ -55,7 +55,7 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     secretTokens,
   });
   const store = new ObjectStore(backend, hub);
-  const balancer = new Balancer(options.machines);
+  const balancer = new Balancer(options.machines, options.checkHost);
   const webhooks = new WebhookClient(registry, balancer);
   const admissionMeter = new AdmissionMetrics(clock);
   const plugins = admissionPlugins({

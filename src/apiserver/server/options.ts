@@ -61,6 +61,8 @@ export interface ApiServerOptions {
   agentDialer?: AgentDialer;
   /** The addresses to avoid if a webhook, an aggregated API server or a proxied Service has other endpoints. */
   machines?: AvoidedAddresses;
+  /** May throw to refuse a call to a webhook, an aggregated API server, or a proxied pod or Service. */
+  checkHost?: (host: string) => void;
   /** Plugins of other packages. They run before policies and webhooks. */
   extraAdmission?: readonly AdmissionPlugin[];
   /** The names of admission plugins to leave out. */

@@ -22,10 +22,12 @@ type Attempt<T> = (endpoint: Endpoint, guard: (connection: Destroyable) => void)
 
 export class Balancer {
   readonly #avoided: AvoidedAddresses | undefined;
+  readonly #checkHost: ((host: string) => void) | undefined;
   /** Round-robin ensures that an endpoint that has failed undetected does not get every call. */
   #nextIndex = 0;
 
-  constructor(avoided?: AvoidedAddresses) {
+  constructor(avoided?: AvoidedAddresses, checkHost?: (host: string) => void) {
+    this.#checkHost = checkHost;
     this.#avoided = avoided;
   }
 
@@ -39,6 +41,7 @@ export class Balancer {
     const candidates = reachable.length > 0 ? reachable : endpoints;
     const chosen = candidates[this.#nextIndex++ % candidates.length];
     assert(chosen !== undefined, "a call needs at least one endpoint");
+    this.#checkHost?.(chosen.host);
     let isLost = false;
     const guard = (connection: Destroyable): void => {
       const stop = this.#avoided?.onAvoidance(() => {

@@ -1,4 +1,4 @@
-/** Provides the standard Prometheus process metrics. It reads /proc, so it works only on Linux. */
+/** Provides the standard Prometheus process metrics. Those from /proc are omitted on other systems than Linux. */
 import { readFileSync, readdirSync } from "node:fs";
 import { counter, gauge } from "#lib/base/exposition.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
@@ -9,8 +9,6 @@ export function processFamilies(): MetricFamily[] {
   const { user, system } = process.cpuUsage();
   return [
     counter("process_cpu_seconds_total", "Total user and system CPU time in seconds.", (user + system) / 1e6),
-    gauge("process_max_fds", "Limit on open file descriptors.", maxFiles()),
-    gauge("process_open_fds", "Number of open file descriptors.", readdirSync("/proc/self/fd").length),
     gauge(
       "process_resident_memory_bytes",
       "Resident memory of the process in bytes.",
@@ -21,6 +19,14 @@ export function processFamilies(): MetricFamily[] {
       "Process start time in seconds since the Unix epoch.",
       startedAtSeconds,
     ),
+    ...(process.platform === "linux" ? linuxFamilies() : []),
+  ];
+}
+
+function linuxFamilies(): MetricFamily[] {
+  return [
+    gauge("process_max_fds", "Limit on open file descriptors.", maxFiles()),
+    gauge("process_open_fds", "Number of open file descriptors.", readdirSync("/proc/self/fd").length),
     gauge("process_virtual_memory_bytes", "Virtual memory of the process in bytes.", virtualBytes()),
   ];
 }
