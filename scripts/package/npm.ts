@@ -4,10 +4,11 @@
  */
 import { join } from "node:path";
 import { manifestName } from "#release/manifest.ts";
+import { nodePackageNames } from "#test-cluster/node-packages.ts";
 import project from "../../package.json" with { type: "json" };
 import type { Build, Target } from "./build.ts";
 import { replaceJsonFile } from "./files.ts";
-import { glibcMinOf, nodePackages } from "./programs.ts";
+import { glibcMinOf } from "./programs.ts";
 import { writeTar } from "./tar.ts";
 import { writeTreeMetadata, stageTrivet, packageJson } from "./tree.ts";
 
@@ -16,11 +17,13 @@ export async function buildNpm(build: Build, { directory, file }: Target): Promi
   const { node, rolldown: _, ...dependencies } = project.dependencies;
   replaceJsonFile(join(directory, "package.json"), {
     ...packageJson(build),
-    os: ["linux"],
+    // Only test clusters run on other systems than Linux.
+    os: ["linux", "darwin", "win32"],
+    bin: { ...project.bin, "trivet-test-cluster": "./src/main/test-cluster.js" },
     cpu: ["x64", "arm64"],
     dependencies,
     bundleDependencies: Object.keys(dependencies),
-    optionalDependencies: Object.fromEntries(Object.values(nodePackages).map(({ name }) => [name, node])),
+    optionalDependencies: Object.fromEntries(Object.values(nodePackageNames).map((name) => [name, node])),
   });
   writeTreeMetadata(build, directory, {
     kind: "npm",

@@ -1,6 +1,6 @@
 /** Builds the release tree, which all package formats share. */
 import { join } from "node:path";
-import { buildBundle } from "#main/bundle/build.ts";
+import { buildBundle, bundleTestCluster } from "#main/bundle/build.ts";
 import { releaseFacts } from "#ops/upgrade/release-facts.ts";
 import { manifestName, packageFileName } from "#release/manifest.ts";
 import type { ReleaseManifest } from "#release/manifest.ts";
@@ -9,7 +9,7 @@ import project from "../../package.json" with { type: "json" };
 import type { Build, Component } from "./build.ts";
 import { stageDependencies } from "./dependencies.ts";
 import { filesBelow, replaceFile, replaceJsonFile, linkOrCopy } from "./files.ts";
-import { stageJavaScript } from "./javascript.ts";
+import { publicTypes, stageJavaScript } from "./javascript.ts";
 import { locationsOf } from "./locations.ts";
 import { glibcMinOf, nodeVersion } from "./programs.ts";
 import { sbomOf } from "./sbom.ts";
@@ -33,7 +33,9 @@ export async function compileTree(build: Build): Promise<void> {
   replaceJsonFile(join(tree, "package.json"), packageJson(build));
   if (build.keys !== undefined) replaceFile(join(tree, keysName), build.keys);
   compiled.set(build, stageDependencies(build, tree));
-  await buildBundle({ tree, extension: ".js", directory: join(tree, "bundle") });
+  const options = { tree, extension: ".js", directory: join(tree, "bundle") };
+  await buildBundle(options);
+  await bundleTestCluster(options);
 }
 
 export function compiledTree(build: Build): string {
@@ -42,7 +44,9 @@ export function compiledTree(build: Build): string {
 
 export function packageJson({ version }: Build): object {
   const { name, description, license, bin, type, imports } = project;
-  return { name, version, private: project.private, description, license, bin, type, imports };
+  const library = { types: `./${publicTypes}`, default: project.exports["./testing"].replace(/ts$/, "js") };
+  const exports = { ...project.exports, "./testing": library };
+  return { name, version, private: project.private, description, license, bin, type, imports, exports };
 }
 
 interface Description extends Pick<ReleaseManifest, "kind" | "architecture"> {

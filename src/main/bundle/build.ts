@@ -30,10 +30,19 @@ export async function buildBundle(options: BundleOptions): Promise<void> {
 }
 
 export async function bundleNode(options: BundleOptions): Promise<void> {
+  await bundle(options, entryPoints);
+}
+
+/** A checkout omits this bundle, because each change of the source would take longer to reach a node. */
+export async function bundleTestCluster(options: BundleOptions): Promise<void> {
+  await bundle(options, { "test-cluster": "src/test-cluster/process-main" });
+}
+
+async function bundle(options: BundleOptions, entries: Record<string, string>): Promise<void> {
   const { tree, extension, directory } = options;
   mkdirSync(directory, { recursive: true });
   // Each thread has its own heap, so a shared chunk would only add code that one of them never runs.
-  for (const [name, path] of Object.entries(entryPoints)) {
+  for (const [name, path] of Object.entries(entries)) {
     await using build = await rolldown({
       cwd: tree,
       input: { [name]: path + extension },
@@ -43,7 +52,7 @@ export async function bundleNode(options: BundleOptions): Promise<void> {
       // The bundle runs only `trivet serve`.
       external: [`#cli/program${extension}`],
       checks: { pluginTimings: false },
-      plugins: [ownModules(options)],
+      plugins: [ownModules(options, path)],
     });
     const { output } = await build.generate({
       dir: tree,
@@ -65,14 +74,14 @@ export async function bundleNode(options: BundleOptions): Promise<void> {
 }
 
 /** Connects Trivet's modules to `runtime.ts`. */
-function ownModules({ tree, extension, directory }: BundleOptions): Plugin {
+function ownModules({ tree, extension, directory }: BundleOptions, entryPoint: string): Plugin {
   const runtime = join(tree, `src/main/bundle/runtime${extension}`);
   // The second import stays even if the first is unused.
   const imports = `import * as __bundle from ${JSON.stringify(runtime)}; import ${JSON.stringify(runtime)};`;
   const withRuntime = (code: string): string => `${code}\n${imports}`;
   const pathOf = (id: string): string | undefined =>
     id.startsWith(`${tree}/src/`) && id !== runtime ? relative(tree, id) : undefined;
-  const isEntryPoint = new RegExp(`/(${Object.values(entryPoints).join("|")})\\.`);
+  const isEntryPoint = new RegExp(`/${entryPoint}\\.`);
   return {
     name: "own-modules",
     // As a literal, JSON would be in memory three times: as text, as a template and as objects.
