@@ -54,6 +54,7 @@ const defaults = [
   ...datastore,
   "scheduling",
   "takeover",
+  "test-cluster",
   "upgrade",
 ];
 const all = [
