@@ -8,8 +8,8 @@ import project from "../../package.json" with { type: "json" };
 import type { Build } from "./build.ts";
 import { filesBelow, replaceFile } from "./files.ts";
 
-/** The declarations of `trivet/testing`. */
-export const publicTypes = "src/test-cluster/interface.d.ts";
+/** The location of the declarations of `trivet/testing` in a package, whose `src` has only JavaScript. */
+export const publicTypes = "types/testing.d.ts";
 const versionFile = "src/lib/base/version.ts";
 const sourceOnlyFiles = [
   "src/main/strip-types.cjs",
@@ -37,7 +37,7 @@ export function stageJavaScript(build: Build, tree: string): void {
       );
     } else replaceFile(join(tree, path), readFileSync(source), statSync(source).mode);
   }
-  replaceFile(join(tree, publicTypes), readFileSync(join(build.root, publicTypes)));
+  replaceFile(join(tree, publicTypes), readFileSync(join(build.root, "src/test-cluster/interface.d.ts")));
 }
 
 /** Rewrites every quoted ".ts" name, not only imports, because threads and processes are started by file name too. */
