@@ -23,27 +23,19 @@ export interface ClusterProcess extends Access {
 const root = join(import.meta.dirname, "../..");
 const maxNodes = 1000;
 
-/** Only packages have the bundle. A checkout runs the source. */
 export async function startClusterProcess(
   options: TestClusterOptions,
-  bundle = join(root, "bundle/test-cluster.mjs"),
+  bundle?: string,
 ): Promise<ClusterProcess> {
   const spec = specOf(options);
   const directory = join(tmpdir(), `trivet-test-cluster-${randomUUID()}`);
-  const child = startProcess(findNode(), nodeArguments(bundle), {
+  const { node, args, env } = clusterCommand(bundle);
+  const child = startProcess(node, args, {
     // Ctrl-C, or a signal to the owner's process group, must not interrupt the clean-up.
     detached: true,
     windowsHide: true,
     stdio: ["ignore", "ignore", "inherit", "ipc"],
-    env: {
-      ...process.env,
-      // A test runner's loaders, debugger and coverage are not meant for this process.
-      NODE_OPTIONS: "",
-      NODE_V8_COVERAGE: "",
-      NODE_COMPILE_CACHE: join(root, "node_modules/.cache/trivet"),
-      MALLOC_ARENA_MAX: "2",
-      TRIVET_ROOT: root,
-    },
+    env: { ...process.env, ...env },
   });
   const exited = new Promise<string>((resolve) => {
     child.on("error", (error) => resolve(error.message));
@@ -62,6 +54,23 @@ export async function startClusterProcess(
   if ("access" in outcome) return { ...outcome.access, child, stop };
   await stop();
   throw new Error(`failed to start the test cluster: ${outcome.error}`);
+}
+
+/** Returns what runs `process-main.ts`. Only packages have the bundle. A checkout runs the source. */
+export function clusterCommand(bundle = join(root, "bundle/test-cluster.mjs")): {
+  node: string;
+  args: string[];
+  env: Record<string, string>;
+} {
+  const env = {
+    // A test runner's loaders, debugger and coverage are not meant for this process.
+    NODE_OPTIONS: "",
+    NODE_V8_COVERAGE: "",
+    NODE_COMPILE_CACHE: join(root, "node_modules/.cache/trivet"),
+    MALLOC_ARENA_MAX: "2",
+    TRIVET_ROOT: root,
+  };
+  return { node: findNode(), args: nodeArguments(bundle), env };
 }
 
 function specOf({ nodes = 1, manifests = [] }: TestClusterOptions): ClusterSpec {

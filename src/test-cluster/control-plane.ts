@@ -10,15 +10,20 @@ import type { ApiClient } from "#kube/client/types.ts";
 import { allKinds } from "#kube/kinds/all.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { joinHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { createTestAuthority, generateKey, issueForLoopback, issueForUser } from "./certificates.ts";
 import type { TestAuthority } from "./certificates.ts";
 import { adminKubeconfig } from "./kubeconfig.ts";
 
 export interface ControlPlaneOptions {
+  /** A loopback address. Default: 127.0.0.1. */
+  host?: string;
   /** Default: any free port. */
   port?: number;
   serviceCidr?: string;
+  /** Default: an empty backend. */
+  backend?: MemoryBackend;
   /** Whether the controllers and the scheduler run. */
   controllers: boolean;
   /** Receives a function that starts or stops the controllers. By default they start immediately. */
@@ -45,10 +50,15 @@ export interface ControlPlane {
 
 /** Resolves once the port is open. Requests wait for `api.ready()`. */
 export async function startControlPlane(options: ControlPlaneOptions): Promise<ControlPlane> {
-  const { port = 0, serviceCidr = "10.96.0.0/16", logger = standardErrorLogger } = options;
+  const {
+    host = "127.0.0.1",
+    port = 0,
+    serviceCidr = "10.96.0.0/16",
+    logger = standardErrorLogger,
+  } = options;
   const authority = createTestAuthority("trivet-test");
   const tokenKey = generateKey();
-  const backend = new MemoryBackend();
+  const backend = options.backend ?? new MemoryBackend();
   const api = createApiServer({
     backend,
     kinds: allKinds,
@@ -69,10 +79,10 @@ export async function startControlPlane(options: ControlPlaneOptions): Promise<C
   try {
     const { certificate: cert, key } = issueForLoopback(authority, "kube-apiserver");
     const tls = { cert, key, clientCa: authority.certificate, ...options.tls };
-    const { address } = await api.listen({ host: "127.0.0.1", port, ...tls });
+    const { address } = await api.listen({ host, port, ...tls });
     if (options.controllers)
       manager = await startControllers(api, authority, { ...options, serviceCidr, logger });
-    const url = `https://127.0.0.1:${address.port}`;
+    const url = `https://${joinHostPort(host, address.port)}`;
     const admin = issueForUser(authority, "kubernetes-admin", "system:masters");
     const kubeconfig = JSON.stringify(adminKubeconfig(url, authority.certificate, admin));
     return { api, backend, url, kubeconfig, authority, tokenKey, close };

@@ -1,4 +1,4 @@
-/** The entry point of a test cluster's process. It exits when its owner disconnects, which a killed owner does too. */
+/** The entry point of a test cluster's process, and of envtest's API server. */
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorMessage, succeeds } from "#lib/base/errors.ts";
@@ -8,24 +8,32 @@ import type { Access, ClusterMessage, ClusterSpec, OwnerMessage } from "./messag
 
 applyRuntimeFixes();
 
-let commandPid: number | undefined;
+const [role, ...args] = process.argv.slice(2);
+if (role === "envtest")
+  void import("./envtest/api-server.ts").then(({ serveForEnvtest }) => serveForEnvtest(args));
+else serveOwner();
 
-process.on("message", (message: OwnerMessage) => {
-  if (message.type === "command") commandPid = message.pid;
-  else
-    start(message.spec, message.directory).then(
-      (access) => reply({ access }),
-      (error: unknown) => reply({ error: errorMessage(error) }),
-    );
-});
-process.on("disconnect", () => {
-  const pid = commandPid;
-  if (pid !== undefined) succeeds(() => process.kill(pid));
-  process.exit();
-});
-for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(1));
-// The owner may have exited while the modules were loading.
-if (!process.connected) process.exit();
+/** Exits when the owner disconnects, which a killed owner does too. */
+function serveOwner(): void {
+  let commandPid: number | undefined;
+
+  process.on("message", (message: OwnerMessage) => {
+    if (message.type === "command") commandPid = message.pid;
+    else
+      start(message.spec, message.directory).then(
+        (access) => reply({ access }),
+        (error: unknown) => reply({ error: errorMessage(error) }),
+      );
+  });
+  process.on("disconnect", () => {
+    const pid = commandPid;
+    if (pid !== undefined) succeeds(() => process.kill(pid));
+    process.exit();
+  });
+  for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit(1));
+  // The owner may have exited while the modules were loading.
+  if (!process.connected) process.exit();
+}
 
 async function start(spec: ClusterSpec, directory: string): Promise<Access> {
   const { kubeconfig, webhookTls } = await startCluster(spec);

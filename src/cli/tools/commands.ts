@@ -1,5 +1,5 @@
 /** Declares the commands for kubectl, Helm, test clusters, shell completion and the man page. */
-import { Argument, InvalidArgumentError } from "commander";
+import { Argument, InvalidArgumentError, Option } from "commander";
 import type { Command } from "commander";
 import { tools } from "#release/tools/origins.ts";
 import type { Tool } from "#release/tools/origins.ts";
@@ -57,10 +57,28 @@ export function addTestClusterCommand(
       "install the CRDs and other objects in this file or directory; repeatable",
       (path, previous?: string[]) => [...(previous ?? []), path],
     )
-    .action(async (command: string[], flags: { nodes: number; manifests?: string[] }) => {
-      const { testCluster } = await import("../test-cluster/test-cluster.ts");
-      process.exitCode = await testCluster(command, flags, context);
-    });
+    .addOption(
+      new Option(
+        "--envtest",
+        "print a directory for KUBEBUILDER_ASSETS that replaces envtest's binaries; controllers run only with --nodes",
+      ).conflicts("manifests"),
+    )
+    .action(
+      async (
+        command: string[],
+        flags: { nodes: number; manifests?: string[]; envtest?: true },
+        self: Command,
+      ) => {
+        if (flags.envtest) {
+          if (command.length > 0)
+            self.error("error: --envtest takes no command: set KUBEBUILDER_ASSETS to its output");
+          const nodes = self.getOptionValueSource("nodes") === "cli" ? flags.nodes : undefined;
+          return context.print((await import("../test-cluster/envtest.ts")).envtestAssets(nodes));
+        }
+        const { testCluster } = await import("../test-cluster/test-cluster.ts");
+        process.exitCode = await testCluster(command, flags, context);
+      },
+    );
 }
 
 function parseNodeCount(text: string): number {

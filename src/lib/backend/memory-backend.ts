@@ -44,7 +44,9 @@ export class MemoryBackend implements Backend {
   #advancing = false;
   #closed = false;
 
-  constructor() {
+  /** `initial` is another backend's response to a range over all keys. Its history counts as compacted. */
+  constructor(initial?: Pick<RangeResult, "revision" | "kvs">) {
+    if (initial !== undefined) this.#state.load(initial.revision, initial.kvs);
     this.#hub = new WatchHub(this.#state, () => this.#advanceSoon());
   }
 
@@ -185,6 +187,12 @@ class MemoryState implements TransactionState, WatchHistory {
   #sortedKeys = 0;
   #changes: WatchEvent[] = [];
   #uncommitted: WatchEvent[] = [];
+
+  load(revision: number, kvs: readonly KeyValue[]): void {
+    this.revision = this.compactRevision = revision;
+    for (const kv of kvs) this.#versions.set(kv.key, [kv]);
+    this.#keys = [...this.#versions.keys()];
+  }
 
   range(request: RangeRequest): RangeResult {
     const at = request.revision === undefined || request.revision === 0 ? Infinity : request.revision;
