@@ -3,10 +3,10 @@
  * responds to the health check, and stores the objects between two runs of the API server (`saved-state.ts`).
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { createServer } from "node:http";
 import type { IncomingMessage } from "node:http";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
+import { createHttpServer } from "#lib/http/builtin.ts";
 import { groupByName } from "./arguments.ts";
 import { untilStopped } from "./lifetime.ts";
 
@@ -21,7 +21,7 @@ mkdirSync(directory, { recursive: true, mode: 0o700 });
 const file = join(directory, "trivet-state.json");
 let isInUse = false;
 
-const server = createServer((request, response) => {
+const server = createHttpServer((request, response) => {
   respond(request).then(
     ([status, body]) => response.writeHead(status).end(body),
     (error: unknown) => response.writeHead(500).end(String(error)),
