@@ -25,6 +25,7 @@ export const internalVariables = [
   "TRIVET_FOLLOWED",
   "TRIVET_LAB_CLOCK",
   "TRIVET_LAB_SHARED_HOME",
+  "TRIVET_PARENT_PID",
   "TRIVET_RELEASE_LINK",
   "TRIVET_ROOT",
   "TRIVET_UNIT",
