@@ -20,6 +20,8 @@ export async function buildNpm(build: Build, { directory, file }: Target): Promi
     // Only test clusters run on other systems than Linux.
     os: ["linux", "darwin", "win32"],
     bin: { ...project.bin, "trivet-test-cluster": "./src/main/test-cluster.js" },
+    // Trivet works without this script, so its failure must not fail the installation.
+    scripts: { postinstall: "node src/test-cluster/postinstall.js || exit 0" },
     cpu: ["x64", "arm64"],
     dependencies,
     bundleDependencies: Object.keys(dependencies),

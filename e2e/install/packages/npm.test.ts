@@ -54,6 +54,8 @@ test("npm install --global FILE", { skip: skipUnlessSlow }, async (t) => {
           isSubpathImport ? join(tree, "src", path) : join(file, "..", path),
       ),
     );
-    assert.deepEqual(new Set(named).difference(modules), new Set());
+    // Only a checkout compiles the dashboard.
+    const sourceOnly = new Set([join(tree, "src/dashboard/server/compile.js")]);
+    assert.deepEqual(new Set(named).difference(modules), sourceOnly);
   });
 });
