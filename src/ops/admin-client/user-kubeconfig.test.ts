@@ -23,6 +23,7 @@ import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { readIdentity, writeIdentity } from "#cluster/state/identity.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import { invokingAccount, writeAs } from "./home-files.ts";
+import { withLabContext } from "./lab-contexts.ts";
 import { installKubeconfig, removeKubeconfig } from "./user-kubeconfig.ts";
 
 const options = { skip: process.getuid?.() !== 0 && needs.root };
@@ -46,6 +47,29 @@ test("the user owns the copy, and only its own cluster removes it", options, asy
   issue("CA", "renewed");
   await removeKubeconfig(dataDir, account);
   assert.deepEqual(readdirSync(account.home), []);
+});
+
+test("a lab's context neither blocks the copy nor is lost with it", options, async (t) => {
+  const { dataDir, account, kube, install } = setUp(t);
+  const path = join(kube, "config");
+  const source = formatKubeconfig({
+    name: "l",
+    user: "u",
+    server: "https://l",
+    ca: "a",
+    cert: "c",
+    key: "k",
+  });
+  await writeAs(account, path, await withLabContext(undefined, "trivet-lab", source));
+  const contexts = () =>
+    (parse(readFileSync(path, "utf8")) as { contexts: { name: string }[] }).contexts.map(({ name }) => name);
+  for (const time of ["first", "second"]) {
+    assert.equal(await install(), path, time);
+    assert.deepEqual(contexts(), ["u@t", "trivet-lab"]);
+    assert.equal(readKubeconfig(path).server, "https://t");
+  }
+  await removeKubeconfig(dataDir, account);
+  assert.deepEqual(contexts(), ["trivet-lab"]);
 });
 
 test("kubectl's cache is removed with the last kubeconfig", options, async (t) => {

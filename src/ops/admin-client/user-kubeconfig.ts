@@ -23,6 +23,7 @@ import {
   removeAs,
   writeAs,
 } from "./home-files.ts";
+import { keepingLabContexts, withoutLabContexts } from "./lab-contexts.ts";
 import { refreshKubeconfigs } from "./refresh-kubeconfigs.ts";
 
 type Report = (detail: string) => void;
@@ -71,8 +72,9 @@ export async function installKubeconfig(
   try {
     for (const path of candidatePaths(account)) {
       const existing = await readAs(account, path);
-      if (!mayOverwrite(existing)) continue;
-      await writeAs(account, path, usesLoopback(dataDir, text, existing) ? withLoopback(text) : text);
+      if (!mayOverwrite(await withoutLabs(existing))) continue;
+      const copy = usesLoopback(dataDir, text, existing) ? withLoopback(text) : text;
+      await writeAs(account, path, (await keepingLabContexts(existing, copy)) ?? copy);
       return path;
     }
   } catch (error) {
@@ -106,9 +108,17 @@ export async function updateKubeconfigAddress(
 export async function removeKubeconfig(dataDir: string, account: Account): Promise<void> {
   const text = readIfExists(kubeconfigPath(dataDir)) ?? "";
   for (const path of candidatePaths(account)) {
-    const existing = (await readAs(account, path)) ?? "";
-    if (isCopyOf(existing, text) || (await isEditedCopyOf(existing, text))) await removeAs(account, path);
+    const existing = await readAs(account, path);
+    const rest = (await withoutLabs(existing)) ?? "";
+    if (!isCopyOf(rest, text) && !(await isEditedCopyOf(rest, text))) continue;
+    const labs = await keepingLabContexts(existing);
+    await (labs === undefined ? removeAs(account, path) : writeAs(account, path, labs));
   }
+}
+
+/** The contexts of labs do not make a file the user's own. An invalid file is never taken for Trivet's. */
+function withoutLabs(existing: string | undefined): Promise<string | undefined> {
+  return withoutLabContexts(existing).catch(() => "");
 }
 
 /** kubectl drops the header when it edits a copy. The file is still a copy unless it has another cluster or user. */
