@@ -11,7 +11,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { defaultDataDir } from "#lib/host/paths.ts";
 import { labSummary } from "#lab/cluster.ts";
 import type { LabSummary } from "#lab/cluster.ts";
-import { defaultLabDir } from "#lab/lab.ts";
+import { defaultLabDir } from "#lab/names.ts";
 import { diskWrittenBytes, flushDisk } from "./datastore/loop-disk.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
 import { memoryOf } from "./datastore/process-memory.ts";

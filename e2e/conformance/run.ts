@@ -5,7 +5,7 @@
 import { cpSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { defaultLabDir } from "#lab/lab.ts";
+import { defaultLabDir } from "#lab/names.ts";
 import { describeMemory, enableVirtualIp, killLeaders, startCluster } from "./cluster.ts";
 import { listTests, runTests } from "./ginkgo.ts";
 import type { RunTests } from "./ginkgo.ts";

@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { hostname } from "node:os";
 import { test } from "node:test";
 import { waitUntil } from "#lib/async/wait.ts";
-import { defaultLabDir } from "#lab/lab.ts";
+import { defaultLabDir } from "#lab/names.ts";
 import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
 import { skipUnlessNginx } from "../ingress/stage.ts";
 import { launcher, waitTimeoutMs, root, run } from "../harness/harness.ts";

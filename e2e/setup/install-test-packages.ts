@@ -57,6 +57,7 @@ const endToEndPackages = {
   restic: "restic",
   ssh: "openssh-client",
   skopeo: "skopeo",
+  slirp4netns: "slirp4netns",
   sudo: "sudo",
   wg: "wireguard-tools",
   "wireguard-go": "wireguard-go",

@@ -6,6 +6,7 @@ import { defaultConfigPath } from "#ops/config/settings.ts";
 export const publicVariables = {
   TRIVET_DATA_DIR: `the node's data directory, like --data-dir (default: ${defaultDataDir})`,
   TRIVET_CONFIG: `the configuration file, like --config (default: ${defaultConfigPath})`,
+  TRIVET_LAB: "the lab on which `trivet lab` acts, like --name",
   TRIVET_LOG_LEVEL: "the node's log level: debug, info (default), warn, error or silent",
   TRIVET_DEBUG: "if set, a failed command also prints its stack trace",
   TRIVET_SLOW_REQUEST_MS: `the duration above which a datastore request is logged as slow (default: ${defaultSlowRequests.slowMs})`,

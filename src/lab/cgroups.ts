@@ -6,7 +6,9 @@
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { mkdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { waitUntil } from "#lib/async/wait.ts";
 import { hasCode, ignoreErrorCodes } from "#lib/base/errors.ts";
+import { sendSignal } from "#lib/host/processes.ts";
 
 export interface Hierarchy {
   mountPoint: string;
@@ -89,6 +91,20 @@ export function processesOutsideContainers(labId: string, host: string): number[
       if (child !== "init") for (const pid of pidsBelow(join(path, child))) contained.add(pid);
   }
   return pids.filter((pid) => !contained.has(pid));
+}
+
+/** Kills all processes in the cgroups of a host or a daemon, and removes the cgroups when they are empty. */
+export async function killCgroups(labId: string, name: string): Promise<void> {
+  const isEmpty = await waitUntil(
+    () => {
+      // A process outside this PID namespace is listed as 0, which kill(2) would take for the caller's process group.
+      for (const pid of processesOf(labId, name)) if (pid > 0) sendSignal(pid, "SIGKILL");
+      return processesOf(labId, name).length === 0;
+    },
+    { timeoutMs: 20_000 },
+  );
+  if (!isEmpty) throw new Error(`failed to kill all processes of ${name}`);
+  await removeCgroups(labId, name);
 }
 
 /** Removes the cgroups of one host, or of the whole lab if `host` is omitted. They must be empty. */

@@ -10,9 +10,11 @@ import { ReleaseStore } from "#release/release-store.ts";
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { nodeStatusSchema } from "#ops/status/node-status.ts";
 
-import { createLab, defaultLabDir, nodeService, openLab } from "./lab.ts";
+import { installContexts } from "./contexts.ts";
+import { createLab, nodeService, openLab } from "./lab.ts";
 import type { HostStatus, Lab } from "./lab.ts";
 import type { LabOptions } from "./layout.ts";
+import { defaultLabDir, labCommand } from "./names.ts";
 import { loadState } from "./state.ts";
 import type { HostState } from "./state.ts";
 
@@ -79,6 +81,8 @@ export interface LabUpOptions extends LabOptions {
 export interface LabSummary {
   /** The path of the first node's kubeconfig, as seen from outside the lab. */
   kubeconfig: string;
+  /** The lab's context in the calling user's ~/.kube/config. */
+  context?: string;
   /** `dataDir` and `pid` are as seen from outside the lab. */
   nodes: { name: string; address: string; dataDir: string; pid: number }[];
 }
@@ -100,7 +104,9 @@ export async function labUp(options: LabUpOptions): Promise<LabSummary> {
     }
     await waitForHighAvailability(lab, program, first.name, timeoutSeconds);
     progress("all nodes are up");
-    return labSummary(lab, program);
+    const summary = labSummary(lab, program);
+    const context = await installContexts(lab.dir, summary.kubeconfig, progress);
+    return { ...summary, ...(context && { context }) };
   } catch (error) {
     const log = await tailLogs(lab);
     await lab.down();
@@ -122,7 +128,8 @@ export async function labAddNode(
   const [member] = hosts
     .filter((each) => each.role === "control-plane" && each.state === "running")
     .toSorted((one, other) => one.cutOffFrom.length - other.cutOffFrom.length);
-  if (member === undefined) throw new Error("no control-plane node is running; start one with `lab start`");
+  if (member === undefined)
+    throw new Error(`no control-plane node is running; start one with \`${labCommand(lab.dir, "start")}\``);
   progress(`${member.name}: creating a join token`);
   const joinString = await createJoinString(lab, program, member.name, role, timeoutSeconds);
   const host = await lab.addHost(role);
@@ -157,9 +164,12 @@ export async function labStatus({ dir = defaultLabDir }: LabLocation = {}): Prom
 }
 
 /** Removes the lab, even after a crash. Returns false if there is none. */
-export async function labDown({ dir = defaultLabDir }: LabLocation = {}): Promise<boolean> {
+export async function labDown(
+  { dir = defaultLabDir }: LabLocation = {},
+  warn?: (message: string) => void,
+): Promise<boolean> {
   const exists = (await loadState(dir)) !== undefined;
-  if (exists) await (await openLab(dir)).down();
+  if (exists) await (await openLab(dir)).down(warn);
   return exists;
 }
 
@@ -214,9 +224,17 @@ async function startNode(
   host: HostState,
   timeoutSeconds: number,
 ): Promise<void> {
-  const pid = await lab.spawn(host.name, nodeService, program.serve(host), {
-    env: program.env ?? {},
-  });
+  await lab.spawn(host.name, nodeService, program.serve(host), { env: program.env ?? {} });
+  await waitForNode(lab, program, host, timeoutSeconds);
+}
+
+/** Waits until a node that has been started is Ready. */
+export async function waitForNode(
+  lab: Lab,
+  program: NodeProgram,
+  host: Readonly<HostState>,
+  timeoutSeconds: number,
+): Promise<void> {
   const kubeconfig = lab.pathOf(host.name, `${program.dataDir}/kubeconfig`);
   const running = () => lab.status().some(({ name, state }) => name === host.name && state === "running");
   const started = await waitUntil(
@@ -232,7 +250,7 @@ async function startNode(
     },
     { timeoutMs: timeoutSeconds * 1000 },
   );
-  if (!running()) throw new Error(`the node process ${pid} of ${host.name} exited`);
+  if (!running()) throw new Error(`the node process of ${host.name} exited`);
   if (!started) throw new Error(`${host.name} did not start within ${timeoutSeconds} s`);
   if (program.waitReady !== undefined) {
     await lab.mustRun(

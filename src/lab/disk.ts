@@ -11,6 +11,7 @@ import { removeDurably } from "#lib/host/files.ts";
 import { execute, run } from "#lib/host/subprocess.ts";
 
 import { loopDevices, loopDevicesOf } from "./loop-devices.ts";
+import { labCommand } from "./names.ts";
 import type { HostState, LabState } from "./state.ts";
 
 const fillerName = "trivet-lab-filler";
@@ -52,7 +53,7 @@ export async function remountDisk(lab: LabState, host: HostState, path: string):
     !(await waitUntil(async () => (await loopDevicesOf(image)).length === 0, { timeoutMs: releaseTimeoutMs }))
   )
     throw new Error(
-      `failed to remount the disk of ${host.name}: a process still uses ${path}. Stop the process, then run \`lab start ${host.name}\``,
+      `failed to remount the disk of ${host.name}: a process still uses ${path}. Stop the process, then run \`${labCommand(lab.dir, "start", host.name)}\``,
     );
   await mountDisk(lab, host, path);
 }

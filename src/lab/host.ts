@@ -14,17 +14,19 @@ import {
   cgroupHierarchies,
   hostCgroups,
   joinableCgroups,
+  killCgroups,
   moveToLeafCgroups,
-  processesOf,
-  removeCgroups,
 } from "./cgroups.ts";
 import { restoreDiscardsOfFreeDevices } from "#lib/host/loop-discards.ts";
+import { readIfExists } from "#lib/host/files.ts";
 import { findCniPlugins } from "#lib/host/paths.ts";
 import { execute, startProcess } from "#lib/host/subprocess.ts";
 import { ownAccount } from "#ops/admin-client/home-files.ts";
 import { settingKeys, envVariableOf } from "#ops/config/settings.ts";
 import { mountDisk } from "./disk.ts";
-import { childrenOf, identifyProcess, isAlive, signal } from "./processes.ts";
+import { gatewayOf } from "./layout.ts";
+import { labCommand } from "./names.ts";
+import { childrenOf, identifyProcess, isAlive, signal, waitForExit } from "./processes.ts";
 import type { ProcessId } from "./processes.ts";
 import type { HostState, LabState, ServiceState } from "./state.ts";
 import { createWatchdogPipeScript, startWatchdog } from "./watchdog.ts";
@@ -66,8 +68,7 @@ export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
     await cp(registries, join(disk, registries), { recursive: true, force: false, dereference: true });
   await mountDisk(lab, host, join(disk, "var/lib"));
   await writeHostsFile(lab, host);
-  // The machine's name servers are unreachable from the host, so queries to them would only time out.
-  await writeFile(join(disk, "etc/resolv.conf"), "");
+  await writeFile(join(disk, "etc/resolv.conf"), resolverConfig(lab));
   await createCgroups(lab.id, host.name);
 
   // Use a file, because an inline script would clutter every process listing.
@@ -98,6 +99,14 @@ export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
     throw new Error(`host ${host.name} exited immediately after boot: ${errorOutput.trim()}`);
   await startWatchdog(lab.dir, host.name, init);
   return init;
+}
+
+/** Without internet access, the host has no name server, because queries to the machine's would only time out. */
+function resolverConfig(lab: LabState): string {
+  const gateway = gatewayOf(lab);
+  if (gateway === undefined) return "";
+  const searchLines = readIfExists("/etc/resolv.conf")?.match(/^search\s.*$/gm) ?? [];
+  return [`nameserver ${gateway.nameServer}`, ...searchLines, ""].join("\n");
 }
 
 /**
@@ -165,19 +174,10 @@ export async function writeHostsFile(lab: LabState, host: HostState): Promise<vo
 /** Kills all of the host's processes. Resolves when they have exited and the host's cgroups are removed. */
 export async function powerOff(lab: LabState, host: HostState): Promise<void> {
   if (host.init !== undefined) signal(host.init, "SIGKILL");
-  const allExited = await waitUntil(
-    () => {
-      // Also kill the processes that hold the namespaces open from outside, and leftovers of an interrupted boot.
-      for (const pid of processesOf(lab.id, host.name)) {
-        const found = identifyProcess(pid);
-        if (found !== undefined) signal(found, "SIGKILL");
-      }
-      return !isAlive(host.init) && processesOf(lab.id, host.name).length === 0;
-    },
-    { timeoutMs: 20_000 },
-  );
-  if (!allExited) throw new Error(`failed to kill all processes of host ${host.name}`);
-  await removeCgroups(lab.id, host.name);
+  // The cgroups also contain the processes that hold the namespaces open from outside, and those of an interrupted boot.
+  await killCgroups(lab.id, host.name);
+  if (host.init !== undefined && !(await waitForExit(host.init, 20_000)))
+    throw new Error(`failed to kill the init process of host ${host.name}`);
   await detachImages(diskOf(lab, host));
   await restoreDiscardsOfFreeDevices();
   delete host.init;
@@ -200,7 +200,7 @@ async function detachImages(disk: string): Promise<void> {
 /** Returns a command line that joins the host's cgroups, enters its namespaces, and runs `argv`. */
 function nsenterCommand(lab: LabState, host: HostState, argv: readonly string[]): string[] {
   if (!isAlive(host.init))
-    throw new Error(`host ${host.name} is off; start it with \`lab start ${host.name}\``);
+    throw new Error(`host ${host.name} is off; start it with \`${labCommand(lab.dir, "start", host.name)}\``);
   const join = joinableCgroups(lab.id, host.name).map((path) => `echo $$ > '${path}/cgroup.procs'`);
   const enter = `exec nsenter -t ${host.init.pid} -n -m -u -i -p -C -- "$@"`;
   return ["sh", "-ec", [...join, enter].join("\n"), "sh", ...argv];
@@ -211,7 +211,7 @@ function nsenterCommand(lab: LabState, host: HostState, argv: readonly string[])
  * settings, and proxies, which a host cannot reach.
  */
 function hostEnvironment(): NodeJS.ProcessEnv {
-  const machineOnly = /^(SUDO_.*|DOAS_USER|TRIVET_CONFIG|(https?|all)_proxy)$/i;
+  const machineOnly = /^(SUDO_.*|DOAS_USER|TRIVET_CONFIG|TRIVET_LAB|(https?|all)_proxy)$/i;
   const settings = settingKeys.map(envVariableOf);
   const kept = Object.entries(process.env).filter(
     ([name]) => !machineOnly.test(name) && !settings.includes(name),

@@ -4,12 +4,11 @@
  * A host runs services, which the lab starts again after a power cut. All state is stored in the lab's directory, so
  * any command works after a crash. Commands can run at the same time; see `locks.ts`.
  */
-import { rmdir, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 
-import { ignoreErrorCodes } from "#lib/base/errors.ts";
-import { processesOf, processesOutsideContainers, removeCgroups } from "./cgroups.ts";
-import { dropUnflushedData, fillDisk, freeDisk, remountDisk, unmountDisk } from "./disk.ts";
+import { processesOf, processesOutsideContainers } from "./cgroups.ts";
+import { dropUnflushedData, fillDisk, freeDisk } from "./disk.ts";
 import {
   attachOn,
   boot,
@@ -23,23 +22,20 @@ import {
   writeHostsFile,
 } from "./host.ts";
 import type { CommandResult, RunOptions } from "./host.ts";
-import { delayOf, initialLabState, nextHost } from "./layout.ts";
+import { connectInternet } from "./internet.ts";
+import { allocateSubnet } from "./inventory.ts";
+import { delayOf, initialLabState, nextHost, requireDistinctPorts } from "./layout.ts";
 import type { DelayOptions, LabOptions } from "./layout.ts";
-import { removeLabFiles, requireUnusedNames } from "./lab-directory.ts";
-import { lockHost, lockLab } from "./locks.ts";
+import { requireUnusedNames } from "./lab-directory.ts";
+import { lockHost, lockLab, lockMachine, removedLabError } from "./locks.ts";
+import { defaultLabDir, labCommand, namedLabsDir } from "./names.ts";
 import { findNodeProcess } from "./node-process.ts";
 import { childrenOf, identifyProcess, isAlive, programName, signal, waitForExit } from "./processes.ts";
+import { closePorts, openPorts, replacePorts } from "./published-ports.ts";
 import { loadState, reloadHost, saveHost, saveState, updateState } from "./state.ts";
-import type { FaultState, HostState, LabState, ServiceState } from "./state.ts";
-import {
-  applyFaults,
-  createSwitch,
-  machinePort,
-  plugIn,
-  removeSwitch,
-  setPortBlocked,
-  unplug,
-} from "./switch.ts";
+import type { FaultState, HostState, LabState, PublishedPort, ServiceState } from "./state.ts";
+import { applyFaults, createSwitch, machinePort, plugIn, setPortBlocked, unplug } from "./switch.ts";
+import { powerOffLab, remountAfterPowerCut, removeLab } from "./teardown.ts";
 
 export interface PartitionOptions {
   /** Drops only the frames that the node sends. It still receives. */
@@ -81,7 +77,6 @@ export type HostStatus = {
   cutOffFrom: string[];
 };
 
-export const defaultLabDir = "/var/lib/trivet-lab";
 /** The service whose PID and state are reported for the node. */
 export const nodeService = "trivet";
 const stopTimeoutMs = 60_000;
@@ -89,17 +84,24 @@ const stopTimeoutMs = 60_000;
 /** Creates the switch, and boots and connects the hosts. No services are started. */
 export async function createLab(options: LabOptions): Promise<Lab> {
   const dir = options.dir ?? defaultLabDir;
-  const state = initialLabState(dir, options);
+  // Validate the options before the lock creates the directory.
+  initialLabState(dir, options);
   await using creating = new AsyncDisposableStack();
   creating.use(await lockLab(dir, "exclusive"));
   if ((await loadState(dir)) !== undefined)
-    throw new Error(`a lab already exists in ${dir}; remove it with \`lab down\``);
+    throw new Error(
+      `a lab already exists in ${dir}; start it with \`${labCommand(dir, "start")}\`, remove it with \`${labCommand(dir, "down")}\`, or choose another --name`,
+    );
   requireUnusedNames(dir);
+  creating.use(await lockMachine());
+  const subnet = options.subnet ?? (dirname(dir) === namedLabsDir ? await allocateSubnet() : undefined);
+  const state = initialLabState(dir, { ...options, ...(subnet && { subnet }) });
   await saveState(state);
   const lab = new Lab(state);
   try {
     await updateState(state, createMountPoints).finally(() => creating.disposeAsync());
     for (const { name } of state.hosts) await lab.powerOn(name);
+    await lab.connect();
   } catch (error) {
     await lab.down();
     throw error;
@@ -110,7 +112,8 @@ export async function createLab(options: LabOptions): Promise<Lab> {
 /** Opens an existing lab, whatever its state. */
 export async function openLab(dir = defaultLabDir): Promise<Lab> {
   const state = await loadState(dir);
-  if (state === undefined) throw new Error(`there is no lab in ${dir}; create one with \`lab up\``);
+  if (state === undefined)
+    throw new Error(`there is no lab in ${dir}; create one with \`${labCommand(dir, "up")}\``);
   return new Lab(state);
 }
 
@@ -239,7 +242,7 @@ export class Lab {
         host.paused = false;
         await saveHost(this.#state, host);
       }
-      await this.#remountAfterPowerCut(host);
+      await remountAfterPowerCut(this.#state, host);
     });
   }
 
@@ -348,25 +351,36 @@ export class Lab {
     });
   }
 
-  /** Removes everything that the lab created on the machine. A failed step does not prevent the remaining steps. */
-  async down(): Promise<void> {
-    await using _lock = await lockLab(this.dir, "exclusive");
-    Object.assign(this.#state, await loadState(this.dir));
-    const failures: unknown[] = [];
-    const attempt = (step: () => Promise<unknown>) => step().catch((error: unknown) => failures.push(error));
-    for (const host of this.#state.hosts) {
-      await attempt(() => unplug(this.#state, host));
-      await attempt(() => powerOff(this.#state, host));
-      await attempt(() => this.#remountAfterPowerCut(host));
-    }
-    for (const { name } of this.#state.hosts) await attempt(() => unmountDisk(this.pathOf(name, "/var/lib")));
-    await attempt(() => removeSwitch(this.#state));
-    await attempt(() => removeCgroups(this.#state.id));
-    for (const path of this.#state.madePaths) await attempt(() => removeIfEmpty(path));
-    if (failures.length > 0)
-      throw new AggregateError(failures, `failed to remove the lab completely: ${String(failures[0])}`);
-    await removeLabFiles(this.#state.dir);
-    await removeIfEmpty(this.#state.dir);
+  /** Starts the internet access and the published ports, if the lab has any and they are not running. */
+  connect(): Promise<void> {
+    return this.#changeShared(async (latest) => {
+      await connectInternet(latest);
+      await openPorts(latest);
+    });
+  }
+
+  /** Saves other published ports, and serves them unless the lab is off. */
+  changePorts(change: (ports: PublishedPort[]) => PublishedPort[]): Promise<void> {
+    return this.#changeShared(async (latest) => {
+      const ports = requireDistinctPorts(change(latest.ports ?? []));
+      if (latest.hosts.some(({ init }) => isAlive(init))) await replacePorts(latest, ports);
+      else await closePorts(latest);
+      latest.ports = ports;
+    });
+  }
+
+  /** Kills all hosts, and leaves only the lab's files. `whileOff` runs before any other command can start a host. */
+  async powerOffAll(whileOff?: (state: LabState) => Promise<void>): Promise<void> {
+    await using _lock = await this.#lockAndPowerOff();
+    if ((await loadState(this.dir)) === undefined) throw removedLabError(this.dir);
+    await whileOff?.(this.#state);
+    await saveState(this.#state);
+  }
+
+  /** Removes everything that the lab created on the machine. */
+  async down(warn: (message: string) => void = () => {}): Promise<void> {
+    await using _lock = await this.#lockAndPowerOff();
+    await removeLab(this.#state, warn);
   }
 
   /** Boots the host from its existing disk and connects it to the switch. */
@@ -405,7 +419,7 @@ export class Lab {
   async #powerOn(host: HostState): Promise<void> {
     await unplug(this.#state, host);
     await powerOff(this.#state, host); // Cleans up after an interrupted boot.
-    await this.#remountAfterPowerCut(host);
+    await remountAfterPowerCut(this.#state, host);
     host.init = await boot(this.#state, host);
     host.paused = false;
     await saveHost(this.#state, host);
@@ -414,6 +428,7 @@ export class Lab {
       await createSwitch(latest);
       await applyFaults(latest);
       await plugIn(latest, host);
+      await connectInternet(latest);
     });
   }
 
@@ -456,12 +471,12 @@ export class Lab {
     await dropUnflushedData(this.#state, host, this.pathOf(host.name, "/var/lib"));
   }
 
-  /** Remounts while the host is still off, because the machine reads files such as the kubeconfig from the disk. */
-  async #remountAfterPowerCut(host: HostState): Promise<void> {
-    if (!host.needsRemount) return;
-    await remountDisk(this.#state, host, this.pathOf(host.name, "/var/lib"));
-    delete host.needsRemount;
-    await saveHost(this.#state, host);
+  async #lockAndPowerOff(): Promise<AsyncDisposable> {
+    await using held = new AsyncDisposableStack();
+    held.use(await lockLab(this.dir, "exclusive"));
+    Object.assign(this.#state, await loadState(this.dir));
+    await powerOffLab(this.#state);
+    return held.move();
   }
 
   #requirePoweredOn(host: HostState): void {
@@ -498,9 +513,4 @@ export class Lab {
       if (service.process !== undefined) await waitForExit(service.process, 10_000);
     }
   }
-}
-
-/** Keeps a non-empty directory, because other software may have started to use a mount point that the lab created. */
-async function removeIfEmpty(path: string): Promise<void> {
-  await rmdir(path).catch(ignoreErrorCodes("ENOTEMPTY", "ENOENT"));
 }

@@ -5,8 +5,9 @@
 import { createHash } from "node:crypto";
 
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
+import { familyOf } from "#kube/kinds/ip-families.ts";
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
-import type { HostState, LabState, RelayDelay } from "./state.ts";
+import type { HostState, LabState, PublishedPort, RelayDelay } from "./state.ts";
 
 export interface LabOptions {
   /** Defaults to /var/lib/trivet-lab. */
@@ -17,7 +18,7 @@ export interface LabOptions {
   workers?: number;
   /** The number of witnesses, which only vote in the datastore. They are numbered after the workers. */
   witnesses?: number;
-  /** Must be a /24. Defaults to 10.66.0.0/24. */
+  /** Must be a /24. Defaults to 10.66.0.0/24, except that `createLab` selects a free one for a named lab. */
   subnet?: string;
   /** Defaults to IPv4. IPv6 addresses reuse the IPv4 digits: 10.66.0.11 corresponds to fd00:10:66::11. */
   families?: readonly IpFamily[];
@@ -32,6 +33,9 @@ export interface LabOptions {
   diskSizeMiB?: number;
   /** Enables `Lab.setClock` for the services that `Lab.spawn` starts. */
   movableClocks?: boolean;
+  /** Lets the hosts reach the machine's networks over IPv4. */
+  internet?: boolean;
+  ports?: readonly PublishedPort[];
 }
 
 export interface DelayOptions {
@@ -41,6 +45,8 @@ export interface DelayOptions {
   duplicatePercent?: number;
 }
 
+/** Contains the subnets of the default lab and of all named labs. */
+export const labRange = "10.66.0.0/16";
 const maxHosts = 200;
 const maxDelayMs = 10_000;
 
@@ -52,15 +58,12 @@ export function initialLabState(dir: string, options: LabOptions): LabState {
     throw new Error(`a lab must have 1 to ${maxHosts} nodes, not ${count}`);
   const subnet = options.subnet ?? "10.66.0.0/24";
   if (!/^(\d+\.){3}0\/24$/.test(subnet)) throw new Error(`the lab's subnet must be a /24, not ${subnet}`);
-  const base = subnet.slice(0, subnet.lastIndexOf("."));
   const [first = "IPv4", second] = options.families ?? [];
-  const addressOf = (family: IpFamily, number: number): string =>
-    family === "IPv4"
-      ? `${base}.${number}`
-      : canonicalAddress(`fd00:${base.replaceAll(".", ":")}::${number}`);
+  if (options.internet === true && first !== "IPv4" && second !== "IPv4")
+    throw new Error("--internet needs IPv4: add it to --ip-families");
   const linkOf = (family: IpFamily) => ({
-    subnet: `${addressOf(family, 0)}/${family === "IPv4" ? 24 : 64}`,
-    machineAddress: addressOf(family, 1),
+    subnet: subnetOf(subnet, family),
+    machineAddress: subnetOf(subnet, family).replace(/0?\/\d+$/, "1"),
   });
   const state: LabState = {
     version: 1,
@@ -74,6 +77,8 @@ export function initialLabState(dir: string, options: LabOptions): LabState {
     ...(options.delayMs === undefined ? {} : { userSwitch: true }),
     ...(options.diskSizeMiB === undefined ? {} : { diskSizeMiB: options.diskSizeMiB }),
     ...(options.movableClocks === true ? { movableClocks: true } : {}),
+    ...(options.internet === true ? { internet: true } : {}),
+    ...(options.ports?.length ? { ports: requireDistinctPorts(options.ports) } : {}),
   };
   for (let position = 0; position < count; position++) {
     const role = position < options.nodes ? "control-plane" : position < nonWitnesses ? "worker" : "witness";
@@ -83,6 +88,25 @@ export function initialLabState(dir: string, options: LabOptions): LabState {
     for (const { name } of state.hosts) state.faults.delay![name] = delayOf(options.delayMs);
   }
   return state;
+}
+
+/** Translates an IPv4 /24 to the given family. */
+export function subnetOf(subnet: string, family: IpFamily): string {
+  const base = subnet.slice(0, subnet.lastIndexOf("."));
+  return family === "IPv4" ? subnet : `${canonicalAddress(`fd00:${base.replaceAll(".", ":")}::`)}/64`;
+}
+
+/** Returns the addresses that slirp4netns takes in the lab's IPv4 subnet, or undefined without internet access. */
+export function gatewayOf(lab: LabState): { subnet: string; router: string; nameServer: string } | undefined {
+  if (lab.internet !== true) return undefined;
+  const { subnet } = familyOf(lab.subnet) === "IPv4" ? lab : lab.second!;
+  return { subnet, router: subnet.replace("0/24", "2"), nameServer: subnet.replace("0/24", "3") };
+}
+
+export function requireDistinctPorts(ports: readonly PublishedPort[]): PublishedPort[] {
+  const repeated = ports.find(({ local }, index) => ports.findIndex((each) => each.local === local) < index);
+  if (repeated !== undefined) throw new Error(`local port ${repeated.local} can be published only once`);
+  return [...ports];
 }
 
 /** Returns the host that follows the lab's last one. */

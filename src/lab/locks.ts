@@ -5,11 +5,12 @@
 import { constants, existsSync, mkdirSync, statSync } from "node:fs";
 import { open } from "node:fs/promises";
 import type { FileHandle } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { hasCode } from "#lib/base/errors.ts";
 import { flock } from "#lib/host/flock.ts";
 import type { LockMode } from "#lib/host/flock.ts";
 import { locksName, stateName } from "./lab-directory.ts";
+import { namedLabsDir } from "./names.ts";
 
 export function removedLabError(dir: string): Error {
   return new Error(`the lab in ${dir} was removed by another command`);
@@ -26,6 +27,14 @@ export async function lockLab(dir: string, mode: LockMode): Promise<AsyncDisposa
     if ((await lock.stat()).ino === statSync(dir, { throwIfNoEntry: false })?.ino) return lock;
     await lock.close();
   }
+}
+
+/**
+ * Protects what all labs share: subnets, mount points and users' kubeconfigs. The lock is on a directory that always
+ * exists, so that it needs no file.
+ */
+export function lockMachine(): Promise<AsyncDisposable> {
+  return lockPath(dirname(namedLabsDir), constants.O_DIRECTORY, "exclusive");
 }
 
 /** Protects a host's processes, port and disk, and its entry in the state. Different hosts can fail simultaneously. */

@@ -11,6 +11,7 @@ test("a process is identified by its PID and start time", async () => {
   const id = identifyProcess(child.pid!)!;
   assert.ok(isAlive(id));
   assert.ok(!isAlive({ ...id, startTicks: id.startTicks + 1 }), "another process with the same pid");
+  assert.ok(!isAlive({ ...id, bootId: "earlier" }), "a process of an earlier boot");
   assert.ok(childrenOf(process.pid).some(({ pid }) => pid === child.pid));
   signal(id, "SIGKILL");
   assert.ok(await waitForExit(id, 5_000));

@@ -11,7 +11,11 @@ import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import { stateName } from "./lab-directory.ts";
 import { lockState, removedLabError } from "./locks.ts";
 
-const processId = v.object({ pid: v.number(), startTicks: v.number() });
+const processId = v.object({ pid: v.number(), startTicks: v.number(), bootId: v.exactOptional(v.string()) });
+
+/** Connections to `local` on the machine's loopback address are passed to `remote` on a node. */
+const publishedPort = v.object({ local: v.number(), remote: v.number() });
+export type PublishedPort = v.InferOutput<typeof publishedPort>;
 
 const relayDelay = v.object({
   /** The base delay of each frame. */
@@ -83,6 +87,13 @@ const labState = v.object({
   diskSizeMiB: v.exactOptional(v.number()),
   /** True if the wall clock of each host's services can be shifted. */
   movableClocks: v.exactOptional(v.boolean()),
+  /** True if the hosts can reach the machine's networks. */
+  internet: v.exactOptional(v.boolean()),
+  ports: v.exactOptional(v.array(publishedPort)),
+  /** The accounts whose kubeconfig may have the lab's context. */
+  kubeconfigOwners: v.exactOptional(
+    v.array(v.object({ uid: v.number(), gid: v.number(), home: v.string() })),
+  ),
   /** The mount points that the lab created on the machine. */
   madePaths: v.array(v.string()),
 });

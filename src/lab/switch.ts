@@ -1,11 +1,13 @@
 /**
  * Manages the virtual switch of `trivet lab`: a bridge with one port per simulated host and one for the real machine.
- * It has its own network namespace, so no traffic leaves the machine. Faults are nftables rules on the bridge. With the
- * user-space switch (`user-switch.ts`), each port has its own bridge instead, and a relay process injects the faults.
+ * It has its own network namespace, so traffic leaves the machine only through `internet.ts`. Faults are nftables rules
+ * on the bridge. With the user-space switch (`user-switch.ts`), each port has its own bridge instead, and a relay
+ * process injects the faults.
  */
 import { execute, run } from "#lib/host/subprocess.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
+import { gatewayOf } from "./layout.ts";
 import { isAlive } from "./processes.ts";
 import type { FaultState, HostState, LabState } from "./state.ts";
 import { applyUserFaults, bridgeOf, createUserSwitch, removeUserSwitch } from "./user-switch.ts";
@@ -22,6 +24,10 @@ export function machineDevice(lab: LabState): string {
   return `tlab-${lab.id}`;
 }
 
+export function machineBridge(lab: LabState): string {
+  return lab.userSwitch === true ? bridgeOf("machine") : "br0";
+}
+
 export function portOf(host: Pick<HostState, "index">): string {
   return `p${host.index}`;
 }
@@ -29,8 +35,7 @@ export function portOf(host: Pick<HostState, "index">): string {
 /** Creates the switch unless it already works. Idempotent. */
 export async function createSwitch(lab: LabState): Promise<void> {
   const namespace = switchNamespace(lab);
-  const machineBridge = lab.userSwitch === true ? bridgeOf("machine") : "br0";
-  const exists = (await execute("ip", ["-n", namespace, "link", "show", machineBridge])).exitCode === 0;
+  const exists = (await execute("ip", ["-n", namespace, "link", "show", machineBridge(lab)])).exitCode === 0;
   if (exists && (lab.userSwitch !== true || isAlive(lab.relay))) return;
   await removeSwitch(lab);
   await run("ip", ["netns", "add", namespace]);
@@ -60,7 +65,7 @@ export async function createSwitch(lab: LabState): Promise<void> {
     "netns",
     namespace,
   ]);
-  await run("ip", ["-n", namespace, "link", "set", "dev", machinePort, "master", machineBridge, "up"]);
+  await run("ip", ["-n", namespace, "link", "set", "dev", machinePort, "master", machineBridge(lab), "up"]);
   for (const link of linksOf(lab)) {
     await run("ip", [link.flag, "rule", "add", ...noForwardingRule(lab)]);
     await run("ip", link.addAddress(link.machineAddress, device).split(" "));
@@ -101,7 +106,7 @@ export async function plugIn(lab: LabState, host: HostState): Promise<void> {
     "link set dev eth0 up",
     ...linksOf(lab).flatMap((link, at) => [
       link.addAddress(addresses[at]!, "eth0"),
-      `route add default via ${link.machineAddress}`,
+      `route add default via ${link.router}`,
     ]),
   ];
   await run("nsenter", ["-t", pid, "-n", "ip", "-batch", "-"], { input: `${lines.join("\n")}\n` });
@@ -151,7 +156,8 @@ function linksOf(lab: LabState) {
     const isIPv6 = familyOf(subnet) === "IPv6";
     const addAddress = (address: string, device: string): string =>
       `addr add ${address}/${subnet.split("/")[1]} dev ${device}${isIPv6 ? " nodad" : ""}`;
-    return { machineAddress, flag: isIPv6 ? "-6" : "-4", addAddress };
+    const router = (isIPv6 ? undefined : gatewayOf(lab)?.router) ?? machineAddress;
+    return { machineAddress, router, flag: isIPv6 ? "-6" : "-4", addAddress };
   });
 }
 

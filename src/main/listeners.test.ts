@@ -21,6 +21,7 @@ const listeners: Record<string, { test: string } | { open: string }> = {
   "apiserver/server/listener/http1-requests.ts": { open: "parses the connections of listener.ts" },
   "datastore/etcd/grpc/plain-http.ts": { open: "parses the connections of grpc/server.ts" },
   "ingress/node/proxy.ts": { open: "tests whether a port is free" },
+  "lab/publisher-process.ts": { open: "loopback; passes connections to a lab's nodes" },
   "lab/relay-process.ts": { open: "part of a lab's virtual network, and not of a node" },
   "lib/host/address-fallback.ts": { open: "a client's socket, which only looks up a route" },
   "lib/http/health-server.ts": { open: "read-only; its callers are listed here" },

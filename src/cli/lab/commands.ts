@@ -1,7 +1,6 @@
 /** Declares the `trivet lab` subcommands. Their implementations are loaded on demand. */
 import { dirname } from "node:path";
 import type { Command } from "commander";
-import type { Lab } from "#lab/lab.ts";
 import type { CommandContext } from "../shared/context.ts";
 import {
   durationOption,
@@ -11,16 +10,19 @@ import {
   newClusterOption,
   timeout,
 } from "../shared/flags.ts";
+import { addNameOption, openLab, requireLabRoot, selectedLabDir } from "./selection.ts";
 
 const drillRange = { min: 1, max: 3600 };
 
 export function addLabCommands(program: Command, context: CommandContext): void {
   const lab = program
     .command("lab")
-    .description("run a multi-node test cluster on this host and inject faults");
+    .description("run multi-node test clusters on this host and inject faults");
   addLifecycleCommands(lab, context);
-  addFaultCommands(lab);
+  addPortCommands(lab, context);
+  addFaultCommands(lab, context);
   addWorkloadCommands(lab, context);
+  for (const command of lab.commands) if (command.name() !== "list") addNameOption(command);
 }
 
 function addLifecycleCommands(lab: Command, context: CommandContext): void {
@@ -46,10 +48,24 @@ function addLifecycleCommands(lab: Command, context: CommandContext): void {
     .option("--ip-families <families>", "IP families: ipv4, ipv6, or both with the primary first")
     .option("--clock-skew", 'give each node an adjustable clock; enables "lab clock"')
     .addOption(hiddenAlias("--movable-clocks", "--clock-skew"))
+    .option("--internet", "let nodes and pods pull images and reach the network through this host")
+    .option(
+      "--publish <[local:]port>",
+      "publish a TCP port of the nodes on 127.0.0.1; can be repeated",
+      (text, earlier: string[] | undefined) => [...(earlier ?? []), text],
+    )
     .option("--format <format>", "output format: pretty or json", "pretty")
     .action(async (serveOptions, flags) => {
       requireLabRoot();
       await (await import("./cluster.ts")).labUpCommand(context, serveOptions, flags);
+    });
+  lab
+    .command("list")
+    .description("list the labs on this host")
+    .addOption(formatOption(["pretty", "json"]))
+    .action(async (flags) => {
+      requireLabRoot();
+      await (await import("./list.ts")).labListCommand(context, flags.format);
     });
   lab
     .command("add-node")
@@ -58,28 +74,44 @@ function addLifecycleCommands(lab: Command, context: CommandContext): void {
     .option("--witness", "add a witness instead of a control-plane node")
     .addOption(timeout("how long to wait for the node"))
     .action(async (flags) =>
-      (await import("./cluster.ts")).labAddNodeCommand(context, await openLab(), flags),
+      (await import("./cluster.ts")).labAddNodeCommand(context, await openLab(flags), flags),
     );
   lab
     .command("status")
     .description("show the state of the lab's nodes")
     .option("--format <format>", "output format: pretty or json", "pretty")
     .action(async (flags) => {
-      const nodes = (await openLab()).status();
+      const nodes = (await openLab(flags)).status();
       const { formatStatus } = await import("./cluster.ts");
       context.print(flags.format === "json" ? JSON.stringify({ nodes }) : formatStatus(nodes));
     });
   lab
     .command("down")
     .description("remove the lab and all its data")
-    .action(async () => {
+    .action(async (flags) => {
       requireLabRoot();
-      const removed = await (await import("#lab/cluster.ts")).labDown();
-      context.progress.line(removed ? "the lab was removed" : "there is no lab: nothing to do");
+      await (await import("./cluster.ts")).labDownCommand(context, await selectedLabDir(flags));
     });
 }
 
-function addFaultCommands(lab: Command): void {
+function addPortCommands(lab: Command, context: CommandContext): void {
+  lab
+    .command("publish")
+    .description("publish TCP ports of the nodes on 127.0.0.1")
+    .argument("<ports...>", "PORT or LOCAL:PORT, where PORT is a NodePort, a hostPort or an ingress port")
+    .action(async (ports, flags) =>
+      (await import("./ports.ts")).publishCommand(context, await openLab(flags), ports),
+    );
+  lab
+    .command("unpublish")
+    .description("stop publishing ports")
+    .argument("<ports...>", "the local ports")
+    .action(async (ports, flags) =>
+      (await import("./ports.ts")).unpublishCommand(context, await openLab(flags), ports),
+    );
+}
+
+function addFaultCommands(lab: Command, context: CommandContext): void {
   lab
     .command("kill <node>")
     .description("kill all processes of a node (SIGKILL)")
@@ -89,25 +121,34 @@ function addFaultCommands(lab: Command): void {
     )
     .option("--keep-pods", "leave the node's containers running")
     .action(async (node, flags) => {
-      await (await openLab()).kill(node, { power: flags.power === true, keepPods: flags.keepPods === true });
+      await (
+        await openLab(flags)
+      ).kill(node, { power: flags.power === true, keepPods: flags.keepPods === true });
     });
   lab
-    .command("start <node>")
-    .description("start a node that was killed or stopped")
-    .action(async (node) => (await openLab()).start(node));
+    .command("start [node]")
+    .description("start a node that was killed or stopped, or the whole lab, such as after a reboot")
+    .addOption(timeout("how long to wait for the nodes of the whole lab"))
+    .action(async (node, flags) =>
+      (await import("./cluster.ts")).labStartCommand(context, await openLab(flags), node, flags.timeout),
+    );
   lab
-    .command("stop <node>")
-    .description("stop a node gracefully; its containers keep running")
-    .action(async (node) => (await openLab()).stop(node));
+    .command("stop [node]")
+    .description(
+      "stop a node gracefully but not its containers, or power off the whole lab and keep its data",
+    )
+    .action(async (node, flags) =>
+      (await import("./cluster.ts")).labStopCommand(context, await openLab(flags), node),
+    );
   lab
     .command("pause <node>")
     .description("suspend a node's processes (SIGSTOP)")
     .option("--machine", "also drop the node's network traffic, like a paused VM")
-    .action(async (node, flags) => (await openLab()).pause(node, { machine: flags.machine === true }));
+    .action(async (node, flags) => (await openLab(flags)).pause(node, { machine: flags.machine === true }));
   lab
     .command("resume <node>")
     .description("resume a paused node")
-    .action(async (node) => (await openLab()).resume(node));
+    .action(async (node, flags) => (await openLab(flags)).resume(node));
   lab
     .command("partition <node>")
     .description("isolate a node from the other nodes")
@@ -115,12 +156,14 @@ function addFaultCommands(lab: Command): void {
     .option("--from <nodes>", "isolate the node only from these nodes (comma-separated)")
     .action(async (node, flags) => {
       const from = typeof flags.from === "string" ? { from: flags.from.split(",") } : {};
-      await (await openLab()).partition(node, { oneWay: flags.oneWay === true, ...from });
+      await (await openLab(flags)).partition(node, { oneWay: flags.oneWay === true, ...from });
     });
   lab
     .command("loss <node> <percent>")
     .description("randomly drop a percentage of the packets that a node sends")
-    .action(async (node, percent) => (await openLab()).setPacketLoss(node, parseNumber(percent, "the loss")));
+    .action(async (node, percent, flags) =>
+      (await openLab(flags)).setPacketLoss(node, parseNumber(percent, "the loss")),
+    );
   lab
     .command("delay <node>")
     .argument(
@@ -138,7 +181,7 @@ function addFaultCommands(lab: Command): void {
     .option("--duplicate <percent>", "percentage of packets to duplicate", "0")
     .action(async (node, ms, flags) => {
       await (
-        await openLab()
+        await openLab(flags)
       ).delay(node, ms, {
         jitterMs: flags.jitter,
         duplicatePercent: parseNumber(flags.duplicate, "--duplicate"),
@@ -147,15 +190,15 @@ function addFaultCommands(lab: Command): void {
   lab
     .command("heal <node>")
     .description("remove a node's partitions, packet loss and delays")
-    .action(async (node) => (await openLab()).heal(node));
+    .action(async (node, flags) => (await openLab(flags)).heal(node));
   lab
     .command("disk-full <node>")
     .description('fill a node\'s disk (needs "lab up --disk-size")')
-    .action(async (node) => (await openLab()).fillDisk(node));
+    .action(async (node, flags) => (await openLab(flags)).fillDisk(node));
   lab
     .command("disk-free <node>")
     .description('free the space used by "lab disk-full"')
-    .action(async (node) => (await openLab()).freeDisk(node));
+    .action(async (node, flags) => (await openLab(flags)).freeDisk(node));
   lab
     .command("clock <node>")
     .argument(
@@ -165,7 +208,7 @@ function addFaultCommands(lab: Command): void {
     )
     .description("offset a node's clock from the host's (needs \"lab up --clock-skew\")")
     .allowUnknownOption() // -30s is an offset, not a flag.
-    .action(async (node, seconds) => (await openLab()).setClock(node, seconds * 1000));
+    .action(async (node, seconds, flags) => (await openLab(flags)).setClock(node, seconds * 1000));
 }
 
 function addWorkloadCommands(lab: Command, context: CommandContext): void {
@@ -173,12 +216,14 @@ function addWorkloadCommands(lab: Command, context: CommandContext): void {
     .command("exec <node> [command...]")
     .description("run a command on a node")
     .passThroughOptions()
-    .action(async (node, command: string[]) => {
+    .action(async (node, command: string[], flags) => {
       // After a positional argument, Commander passes the "--" separator through as well.
       const argv = command[0] === "--" ? command.slice(1) : command;
+      if (command[0]?.startsWith("--name"))
+        throw new Error(`--name must come before the node: lab exec --name LAB ${node}`);
       // Makes "trivet" available on the node when it is not installed, as in a fresh clone.
       process.env["PATH"] += `:${dirname(context.launcher)}`;
-      process.exitCode = await (await openLab()).exec(node, argv);
+      process.exitCode = await (await openLab(flags)).exec(node, argv);
     });
   lab
     .command("drill [node]")
@@ -205,15 +250,17 @@ function addWorkloadCommands(lab: Command, context: CommandContext): void {
         watchMs: flags.watch * 1000,
         format: flags.format,
       };
-      requireLabRoot();
       const { labDrill } = await import("./drill.ts");
-      process.exitCode = await labDrill(options, context);
+      process.exitCode = await labDrill(await openLab(flags), options, context);
     });
   lab
     .command("hollow")
     .description("simulate hollow nodes, without real containers, until Ctrl-C")
     .option("--nodes <count>", "number of hollow nodes", "100")
-    .option("--kubeconfig <file>", "cluster to use (default: $KUBECONFIG, the lab, or this host's node)")
+    .option(
+      "--kubeconfig <file>",
+      "cluster to use (default: a named lab, $KUBECONFIG, the default lab, or this host's node)",
+    )
     .addOption(durationOption("--start", "approximate pod startup time", { unit: "ms", preset: 1500 }))
     .addOption(durationOption("--stop", "approximate pod termination time", { unit: "ms", preset: 500 }))
     .option("--keep", "keep the Node objects on exit")
@@ -225,19 +272,11 @@ function addWorkloadCommands(lab: Command, context: CommandContext): void {
         startMs: flags.start,
         stopMs: flags.stop,
         keep: flags.keep === true,
+        labDir: await selectedLabDir(flags),
         ...kubeconfig,
       };
       await labHollow(options, context);
     });
-}
-
-function requireLabRoot(): void {
-  if (process.getuid?.() !== 0) throw new Error('"trivet lab" needs root: run it with sudo');
-}
-
-async function openLab(): Promise<Lab> {
-  requireLabRoot();
-  return (await import("#lab/lab.ts")).openLab();
 }
 
 function parseCount(text: string, flag: string, min: number, max = 32): number {

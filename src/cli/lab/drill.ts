@@ -1,6 +1,6 @@
 /** `trivet lab drill`: powers off one node of the lab (a local test cluster) and prints each Service's outage. */
 import type { CommandContext } from "../shared/context.ts";
-import { openLab } from "#lab/lab.ts";
+import type { Lab } from "#lab/lab.ts";
 import { drill } from "#lab/drill/drill.ts";
 import type { DrillOptions } from "#lab/drill/drill.ts";
 import { formatReport } from "./drill-report.ts";
@@ -10,7 +10,11 @@ interface DrillFlags extends Pick<DrillOptions, "node" | "samples" | "watchMs" |
 }
 
 /** Returns the exit code: 0 if the node and every measured Service recovered, 130 if interrupted, and 1 otherwise. */
-export async function labDrill({ format, ...options }: DrillFlags, context: CommandContext): Promise<number> {
+export async function labDrill(
+  lab: Lab,
+  { format, ...options }: DrillFlags,
+  context: CommandContext,
+): Promise<number> {
   const interruption = new AbortController();
   const { signal } = interruption;
   const interrupt = (): void => interruption.abort();
@@ -19,7 +23,7 @@ export async function labDrill({ format, ...options }: DrillFlags, context: Comm
   process.stderr.on("error", interrupt);
   const progress = (message: string): void => context.progress.line(message);
   try {
-    const report = await drill(await openLab(), { ...options, launcher: context.launcher, signal, progress });
+    const report = await drill(lab, { ...options, launcher: context.launcher, signal, progress });
     context.print(format === "json" ? JSON.stringify(report) : `\n${formatReport(report)}`);
     if (!signal.aborted)
       return report.readyAgain && report.services.every(({ outageMs }) => outageMs !== null) ? 0 : 1;

@@ -9,10 +9,12 @@ import { httpsTransport } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { HollowAgents } from "#lab/hollow/agents.ts";
+import { defaultLabDir } from "#lab/names.ts";
 
 export interface HollowFlags {
   nodes: number;
-  /** Defaults to $KUBECONFIG, then the lab's first node, then this host's node. */
+  labDir: string;
+  /** Defaults to a named lab. Otherwise it is $KUBECONFIG, then the default lab, then this host's node. */
   kubeconfig?: string;
   startMs: number;
   stopMs: number;
@@ -20,14 +22,11 @@ export interface HollowFlags {
   keep: boolean;
 }
 
-const defaultKubeconfigs = [
-  "/var/lib/trivet-lab/hosts/n1/var/lib/trivet/kubeconfig",
-  "/var/lib/trivet/kubeconfig",
-];
-
 export async function labHollow(flags: HollowFlags, context: CommandContext): Promise<void> {
-  const path =
-    flags.kubeconfig ?? process.env["KUBECONFIG"] ?? defaultKubeconfigs.find((each) => existsSync(each));
+  const ofLab = `${flags.labDir}/hosts/n1/var/lib/trivet/kubeconfig`;
+  const ofDefault = () =>
+    process.env["KUBECONFIG"] ?? [ofLab, "/var/lib/trivet/kubeconfig"].find((each) => existsSync(each));
+  const path = flags.kubeconfig ?? (flags.labDir === defaultLabDir ? ofDefault() : ofLab);
   if (path === undefined)
     throw new Error('no cluster found: start one with "trivet up" or "trivet lab up", or pass --kubeconfig');
   const { transport: options, server } = readKubeconfig(path);

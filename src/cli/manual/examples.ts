@@ -142,6 +142,10 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
     "Measure the effect of a power loss": "drill --samples",
     "Remove the lab": "down",
   },
-  "lab up": { "Create three control-plane nodes and two workers": "--nodes 3 --workers 2" },
+  "lab up": {
+    "Create three control-plane nodes and two workers": "--nodes 3 --workers 2",
+    "Create a second lab that can pull images, with its ingress on port 8080":
+      "--name dev --nodes 1 --internet --publish 8080:80",
+  },
   "lab exec": { "Show the addresses of node n1": "n1 -- ip addr" },
 };

@@ -8,9 +8,9 @@ export const interruptions: Readonly<Record<string, string>> = {
   [`a node that was already started keeps starting in the background; ${repeat}`]:
     "up, join, start, restart, update-programs, microk8s start, microk8s join",
   [`a node that was told to stop still stops, but its containers may keep running; ${repeat}`]:
-    "stop, shutdown, stop-pods, stand-down, retire-nodes, microk8s stop",
+    "stop, shutdown, stop-pods, stand-down, retire-nodes, microk8s stop, lab stop",
   [`nothing continues, and what was removed so far stays removed; ${repeat}`]:
-    "reset, volumes remove, volumes purge, backups delete, images remove, registry remove, registry purge, microk8s reset, lab down",
+    "reset, volumes remove, volumes purge, backups delete, images remove, registry remove, registry purge, microk8s reset, lab down, lab unpublish",
   [`the node may already have left the cluster; ${repeat}, or else "trivet reset --keep-volumes"`]:
     "leave, microk8s leave",
   [`the cluster completes a removal or key rotation that has begun; ${repeat}`]:
@@ -29,8 +29,8 @@ export const interruptions: Readonly<Record<string, string>> = {
     "backup, inspect, images export, dbctl backup, microk8s dbctl backup, microk8s inspect",
   'the user may already exist: see "trivet users list"': "users add",
   [`a datastore that the drill has stopped restarts automatically: ${checkStatus}`]: "drill",
-  'the nodes that were started keep running: see "trivet lab status", or remove them with "trivet lab down"':
-    "lab up, lab add-node, lab start",
+  'the nodes that were started keep running: see "trivet lab list"':
+    "lab up, lab add-node, lab start, lab publish",
 };
 
 /** `path` is a command without the program's name. */

@@ -140,7 +140,7 @@ async function prepare(lab: Lab, { node, samples, signal, progress }: DrillOptio
 
 async function selectNodes(lab: Lab, node: string | undefined): Promise<DrillNodes> {
   const { highAvailability } = await withApi(lab, readClusterStatus);
-  return chooseDrillNodes(lab.status(), highAvailability, node);
+  return chooseDrillNodes(lab.status(), highAvailability, node, lab.dir);
 }
 
 function describeUnstable(cluster: Snapshot, { name, service }: Target): Unmeasured {

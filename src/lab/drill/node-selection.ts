@@ -3,6 +3,7 @@
  * Services. The Raft datastore must keep its quorum. A witness only votes, so it cannot be the client.
  */
 import type { HostStatus } from "../lab.ts";
+import { defaultLabDir, labCommand } from "#lab/names.ts";
 
 export interface DrillNodes {
   victim: string;
@@ -23,13 +24,14 @@ export function chooseDrillNodes(
   hosts: readonly Host[],
   datastore: Datastore,
   requested?: string,
+  labDir = defaultLabDir,
 ): DrillNodes {
   const { leader, members, failuresToQuorumLoss } = datastore;
   const victim = requested ?? leader;
   const { state = "running" } = hosts.find(({ name }) => name === victim) ?? {};
   if (state !== "running")
     throw new Error(
-      `${victim} is ${state}: run \`lab ${state === "paused" ? "resume" : "start"} ${victim}\` first`,
+      `${victim} is ${state}: run \`${labCommand(labDir, state === "paused" ? "resume" : "start", victim)}\` first`,
     );
   if (leader === "") throw new Error("the cluster has no leader: `lab status` shows what to start or heal");
 

@@ -210,6 +210,13 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "the registry",
   },
   {
+    programs: ["slirp4netns"],
+    debian: ["slirp4netns"],
+    oldest: "1.0",
+    need: "fetched",
+    purpose: "a lab's internet access",
+  },
+  {
     programs: ["restic"],
     debian: ["restic"],
     oldest: "0.12",
