@@ -42,6 +42,30 @@ describe("the network of running pods", { skip }, () => {
     assert.deepEqual(await state(), earlier);
   });
 
+  test("pods reach each other again after their routes and devices were removed", async () => {
+    await hosts.mustRun("n1", ["sh", "-ec", "ip route flush dev trivet0; ip route flush dev trivet-vxlan"]);
+    await hosts.mustRun("n2", ["ip", "link", "del", "trivet0"]);
+    await reaches("one", "two");
+  });
+
+  test("a VPN's rule on a worker is a condition of its Node until the rule is removed", async () => {
+    const message = () =>
+      field("node/n2", '.status.conditions[?(@.type=="trivet.dev/AddressRangeProblem")].message');
+    const vpn = (verb: string) =>
+      hosts.mustRun("n2", [
+        "sh",
+        "-ec",
+        `ip route ${verb} 10.42.0.0/15 dev eth0 table 52; ip rule ${verb} pref 5270 lookup 52`,
+      ]);
+    await vpn("add");
+    try {
+      await waitFor("the condition", async () => /routing rule 5270 .* in table 52/.test(await message()));
+    } finally {
+      await vpn("del");
+    }
+    await waitFor("no condition", async () => (await message()) === "");
+  });
+
   test("a Node that comes back with another pod CIDR moves its pods and its DNS there", async () => {
     await hosts.pause("n2");
     await lab.kubectl.ok(["delete", "node", "n2"]);

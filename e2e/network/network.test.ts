@@ -267,11 +267,6 @@ test("rules are restored after an external flush of the ruleset or the table", a
     await eventually(async () => assert.match(await requestFromPod(pod, "10.43.0.100", 80), /^(a1|a2|c1) /));
 });
 
-test("reconciling unchanged devices runs no commands, and a deleted route is still restored", async () => {
-  const output = await lab.mustRun("n1", ["unshare", "--net", node, `${source}/keep-links.ts`]);
-  assert.deepEqual(JSON.parse(output), { programsWhenSettled: 0, routesAfterLosses: [1, 1] });
-});
-
 // These firewalls stay for the tests that follow.
 test("default-deny firewalls are opened only for cluster traffic, also after a reload", async () => {
   for (const { name } of lab.hosts)

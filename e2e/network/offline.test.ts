@@ -97,7 +97,13 @@ describe("a single node on changing networks", { skip }, () => {
     await worksAt(office);
     assert.doesNotMatch(await shell("ip link"), /trivet-node/);
     assert.equal(await shell("cat /proc/sys/net/ipv4/conf/all/arp_ignore"), "0");
-    for (const host of ["n2", "n3"]) await trivet(`join ${await trivet("add-node --format short")}`, host);
+    // A host whose network is in the pod range is refused, and can use the same token later.
+    const join = `join ${await trivet("add-node --format short")}`;
+    await shell("ip address add 10.42.8.2/24 dev eth0", "n2");
+    await assert.rejects(trivet(join, "n2"), /overlaps the network 10.42.8.0\/24 on eth0/);
+    await shell("test ! -e /var/lib/trivet/node.json; ip address del 10.42.8.2/24 dev eth0", "n2");
+    await trivet(join, "n2");
+    await trivet(`join ${await trivet("add-node --format short")}`, "n3");
     await waitFor(
       "three voters",
       async () => JSON.parse(await trivet("status --format json")).highAvailability.enabled,

@@ -7,7 +7,6 @@ import { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import type { ServeOptions } from "#cli/shared/context.ts";
 import { saveEtcdApiPort } from "#ops/setup/datastore.ts";
-import { initialSettings, newClusterSettings } from "#ops/setup/new-cluster.ts";
 import {
   findNode,
   removePidFile,
@@ -148,12 +147,19 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
 }
 
 /** Creates the first node of a new cluster in a data directory that has no node. */
-function createFirstNode({ dataDir, port, settings }: ServeOptions, apiOnly: boolean): Promise<NodeIdentity> {
+async function createFirstNode(
+  { dataDir, port, settings }: ServeOptions,
+  apiOnly: boolean,
+): Promise<NodeIdentity> {
   const { name = hostname().toLowerCase(), address, "failure-domain": failureDomain = "" } = settings;
   const found = apiOnly ? { address: "127.0.0.1" } : defaultAddresses();
   const addresses = address === undefined ? found : { address, addressGiven: true };
   const node = { dataDir, name, failureDomain, ports: defaultPorts, ...addresses };
-  const cluster = newClusterSettings(apiOnly ? { ...settings, wireguard: false } : settings, node.address);
+  const { initialSettings, newClusterSettings } = await import("#ops/setup/new-cluster.ts");
+  const { readHostNetwork } = await import("#network/overlay/host-networks.ts");
+  const cluster = apiOnly
+    ? newClusterSettings({ ...settings, wireguard: false }, node.address)
+    : newClusterSettings(settings, node.address, readHostNetwork());
   return apiOnly
     ? createCluster({ ...node, ports: { api: port ?? defaultPorts.api, peer: 0, agent: 0 } }, cluster)
     : createCluster(inPrimaryFamily(node, cluster), cluster, initialSettings(settings["pod-failover"]));

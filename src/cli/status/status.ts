@@ -49,9 +49,9 @@ export async function statusCommand(
     const state = report.running
       ? `running; ${report.warnings?.[0] ?? 'for the cluster status, run "trivet status" on a control-plane node'}`
       : `not running: ${report.reason}`;
-    context.print(
-      await render(format, report, [`worker ${report.node} is ${state}`, ...releaseLines(report)]),
-    );
+    const warnings = (report.warnings ?? []).slice(report.running ? 1 : 0).map((each) => `warning: ${each}`);
+    const details = [...releaseLines(report), ...(report.notes ?? []), ...warnings];
+    context.print(await render(format, report, [`worker ${report.node} is ${state}`, ...details]));
     if (!isHealthy) process.exitCode = 1;
   } else {
     const report = await collectStatus(identity, options);
@@ -75,7 +75,7 @@ export function reportLines(status: StatusReport): string[] {
     : `trivet is not ready on node ${status.node}: ${status.reason}`;
   const lines = [headline, `version: ${status.version}`, ...releaseLines(status)];
   if (status.addons.enabled.length > 0) lines.push(`add-ons: ${status.addons.enabled.join(", ")}`);
-  lines.push(...(status.addonNotes ?? []));
+  lines.push(...(status.addonNotes ?? []), ...(status.notes ?? []));
   if (status.replicatedVolumes !== undefined) lines.push(replicationLine(status.replicatedVolumes));
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
   lines.push(...backupLines(status, Date.now()));

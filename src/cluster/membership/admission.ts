@@ -19,6 +19,7 @@ import type { Holder } from "#cluster/pki/node-credentials.ts";
 import type { TaintedNodes } from "#cluster/state/node-taints.ts";
 import { checkTaints, recordOwnedTaints } from "#cluster/state/node-taints.ts";
 import type { Authorities } from "#cluster/pki/authorities.ts";
+import { cutOffReason } from "#cluster/state/range-overlaps.ts";
 import { requirePrimaryFamily } from "#cluster/state/ranges.ts";
 import type { HostDirectory } from "#cluster/state/reserved-hosts.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";
@@ -93,6 +94,9 @@ export interface AdmissionOptions {
 }
 
 export async function admitNode(options: AdmissionOptions, request: JoinRequest): Promise<JoinResponse> {
+  const cutOff = request.role !== "witness" && cutOffReason(options.settings, request.usedNetworks ?? []);
+  if (cutOff)
+    throw new StatusError("BadRequest", `${cutOff}: disconnect or renumber that network, and join again`);
   await options.links?.admit(request.name, request.role, request.address);
   try {
     await claimAddress(options, request);

@@ -7,6 +7,7 @@ import * as v from "valibot";
 import { authoritiesSchema } from "#cluster/pki/authorities.ts";
 import { clusterSettingsSchema, joinGrantSchema } from "#cluster/state/identity.ts";
 import { nodeTaintSchema } from "#cluster/state/node-taints.ts";
+import { usedNetworkSchema } from "#cluster/state/range-overlaps.ts";
 import { nodeRoleSchema } from "#cluster/state/token.ts";
 
 const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535));
@@ -20,6 +21,8 @@ export const joinRequestSchema = v.object({
   address: v.string(),
   /** All addresses of the joining host, which would be unable to reach a node that has one of them. */
   machineAddresses: v.exactOptional(v.array(v.string())),
+  /** The networks that the joining host would lose if a range of the cluster covered them. */
+  usedNetworks: v.exactOptional(v.array(usedNetworkSchema)),
   peerPort: port,
   apiPort: port,
   failureDomain: v.string(),

@@ -16,6 +16,7 @@ import type { NodeTaint } from "#cluster/state/node-taints.ts";
 import { createAuthorities } from "#cluster/pki/authorities.ts";
 import { writeAuthorities } from "#cluster/pki/key-state.ts";
 import { writeJoinedKeys } from "#cluster/pki/issued-keys.ts";
+import type { UsedNetwork } from "#cluster/state/range-overlaps.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { validate } from "#lib/base/validate.ts";
 import { joinResponseSchema } from "./join-messages.ts";
@@ -42,6 +43,7 @@ export interface JoinAddress {
   /** Set if the address is not the machine's default. */
   device?: string;
   machineAddresses: string[];
+  usedNetworks?: UsedNetwork[];
 }
 
 /** An endpoint of a cluster whose CA has been verified, and the credentials to join with. */

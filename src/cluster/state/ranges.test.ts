@@ -27,7 +27,8 @@ test("rejects conflicting families and overlapping ranges", () => {
       ),
     /ip-families has IPv6,IPv4, service-cidr has IPv4,IPv6: they need the same/,
   );
-  assert.throws(() => chooseRanges({ "cluster-cidr": "fd10::/16" }, "2001:db8::1"), /overlap/);
+  const named = { "cluster-cidr": "fd10::/16", "service-cidr": "fd10:43::/112" };
+  assert.throws(() => chooseRanges(named, "2001:db8::1"), /overlap/);
 });
 
 test("a node uses its address in the primary family, and is rejected if it has none", async () => {

@@ -5,6 +5,7 @@ export const networkConditions = {
   policies: "trivet.dev/NetworkPolicyProblem",
   services: "trivet.dev/ServiceProblem",
   podCidr: "trivet.dev/PodCIDRProblem",
+  ranges: "trivet.dev/AddressRangeProblem",
 } as const;
 
 /** A Node condition that is True while the node cannot start any pod. It is absent until the first such failure. */

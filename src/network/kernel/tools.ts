@@ -31,6 +31,7 @@ export const linkSchema = v.object({
 export const routeSchema = v.object({
   dst: v.string(),
   gateway: text,
+  prefsrc: text,
   protocol: text,
   table: text,
   metric: number,

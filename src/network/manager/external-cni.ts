@@ -9,6 +9,7 @@ import { familyOf, singleHostCidr, filterByFamily } from "#kube/kinds/ip-familie
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import type { Node } from "#network/state/objects.ts";
 import { hostRunner as run, linkSchema, list } from "#network/kernel/tools.ts";
+import { overlay } from "#network/overlay/compile-overlay.ts";
 import type { Peer } from "#network/overlay/compile-overlay.ts";
 import { startPeerMonitor } from "#network/liveness/peer-monitor.ts";
 import { watchNetfilter } from "#network/nftables/netfilter-watch.ts";
@@ -24,8 +25,7 @@ import { StoragePortGuard } from "#network/storage-ports/guard.ts";
  */
 export type ExternalCniNetwork = Omit<Network, "ready"> & { readonly ready: Promise<void> };
 
-/** This route metric identifies the addresses that this module has added to the loopback device. */
-const ownMetric = 4047;
+const ownMetric = overlay.loopbackMetric;
 /**
  * Calico's default pool ignores the cluster CIDR. If the proxy masqueraded its pods, NetworkPolicies would see a node
  * as the client of a Service. Cilium's pool does too, but Cilium translates cluster IPs before they reach the host.
@@ -41,8 +41,8 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
       `addr replace ${singleHostCidr(ip)} dev lo metric ${ownMetric} preferred_lft 0`.split(" "),
     );
 
-  const context = await prepareNetwork(options);
-  const { nodes, ranges } = context;
+  const context = await prepareNetwork(options, "none");
+  const { nodes, ranges, routing, rangeMonitor } = context;
   const { families, localhostNodePorts } = context.node;
   const node = { ...context.node, podDevicePrefixes };
   const proxy = options.hasExternalProxy ? undefined : startProxy({ ...context, node });
@@ -51,13 +51,17 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
     proxy?.repair();
     storagePorts.repair();
   }
-  const watch = watchNetfilter({ clock, logger, families, onTransaction, onForeignChange() {} });
+  function onPoll(): void {
+    if (routing.takeChange()) peerReconciler.trigger();
+  }
+  const watch = watchNetfilter({ clock, logger, families, onTransaction, onForeignChange() {}, onPoll });
   const peerMonitor = startPeerMonitor(nodeIP, options);
   const peerReconciler = new Reconciler(
     { name: "updating the peer nodes", clock, logger, coalesceMs: 20, resyncMs: 60_000 },
     async () => {
       setSysctls(families);
       ranges.refresh();
+      if (nodes.synced) rangeMonitor.check(ranges.current);
       peerMonitor.setPeers(nodes.list().flatMap((each) => asPeer(each, nodeIP)));
     },
   );
@@ -75,7 +79,8 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
       watch.close();
       nodes.stop();
       ranges.close();
-      await Promise.all([proxy?.close(), storagePorts.close(), peerReconciler.close()]);
+      await Promise.all([proxy?.close(), storagePorts.close(), peerReconciler.close(), rangeMonitor.close()]);
+      routing[Symbol.dispose]();
       peerMonitor.close();
     },
   };

@@ -20,7 +20,7 @@ import type { CniSettings } from "#network/cni/cni-config.ts";
 import { readLeases } from "#network/cni/cni-state.ts";
 import { attemptAll, hostRunner } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
-import { compileOverlay, peerAddresses } from "#network/overlay/compile-overlay.ts";
+import { compileOverlay, overlay as overlayNames, peerAddresses } from "#network/overlay/compile-overlay.ts";
 import type { Overlay, PodBlock } from "#network/overlay/compile-overlay.ts";
 import { serviceTable } from "#network/proxy/compile-hooks.ts";
 import { policyTable } from "#network/policy/compile-policies.ts";
@@ -29,6 +29,8 @@ import { reconcileHostPorts, removeHostPorts } from "#network/cni/host-ports.ts"
 import type { OwnPorts } from "#network/proxy/host-usage.ts";
 import { LinkReconciler } from "#network/overlay/link-reconciler.ts";
 import { removeLinks } from "#network/overlay/links.ts";
+import { RangeMonitor } from "#network/overlay/range-monitor.ts";
+import { RoutingWatch } from "#network/kernel/routing-watch.ts";
 import { removeSourceFilter, SourceFilter } from "#network/overlay/source-filter.ts";
 import { releaseAddress } from "#network/overlay/retained-address.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
@@ -126,7 +128,7 @@ export async function startNetwork(options: NetworkOptions): Promise<Network> {
 }
 
 /** Sets the sysctls and starts the watches that are needed with any CNI plugin. Returns what the components share. */
-export async function prepareNetwork(options: NetworkOptions) {
+export async function prepareNetwork(options: NetworkOptions, cni?: "none") {
   const { client, clock, logger, nodeIP, clusterCidr, run = hostRunner } = options;
   const node = {
     name: options.nodeName,
@@ -142,12 +144,21 @@ export async function prepareNetwork(options: NetworkOptions) {
   if (!node.localhostNodePorts) setRouteLocalnet(false);
   setSysctls(node.families);
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  const routing = new RoutingWatch(overlayNames.device);
+  const settings = {
+    clusterCidr,
+    serviceCidr: node.serviceCidr,
+    ...(cni && { cni }),
+    ...(options.hasExternalProxy && { serviceProxy: "none" as const }),
+  };
   return {
     ...options,
     run,
     node,
     nodes,
     ranges: new AddedServiceCidrs({ client, clock, logger, node, nodes }),
+    routing,
+    rangeMonitor: new RangeMonitor({ client, clock, logger, node, nodes, nodeIP, settings, routing }),
   };
 }
 
@@ -175,7 +186,7 @@ class NetworkManager implements Network {
   #blocks: readonly PodBlock[] | undefined;
 
   constructor(context: NetworkContext) {
-    const { client, clock, logger, run, node, nodes, underlayMtu } = context;
+    const { client, clock, logger, run, node, nodes, routing, underlayMtu } = context;
     this.#context = context;
     this.#proxy = (context.hasExternalProxy ? startMasquerade : startProxy)(context);
     this.#policies = new PolicyController(context);
@@ -183,7 +194,7 @@ class NetworkManager implements Network {
     this.#sourceFilter = new SourceFilter(context);
     // After a boot, the addresses that host-local has recorded are free.
     const onFirstBridge = () => rm(context.cniDataDir, { recursive: true, force: true });
-    this.#links = new LinkReconciler({ run, clock, services: node, underlayMtu, onFirstBridge });
+    this.#links = new LinkReconciler({ run, clock, routing, services: node, underlayMtu, onFirstBridge });
     const subjects = { apiVersion: "v1", kind: "Node", informer: nodes };
     this.#podCidrReporter = new ProblemReporter(networkConditions.podCidr, subjects, context);
     this.#recorder = createEventRecorder({ client, clock, logger, component: "kube-proxy", host: node.name });
@@ -216,6 +227,9 @@ class NetworkManager implements Network {
       onForeignChange: () => {
         this.#loops.firewall.trigger();
         this.#loops.sandboxes.trigger();
+      },
+      onPoll: () => {
+        if (routing.takeChange()) this.#loops.overlay.trigger();
       },
     });
     context.ranges.onChange(() => this.#loops.overlay.trigger());
@@ -255,9 +269,11 @@ class NetworkManager implements Network {
       this.#sourceFilter,
       ...Object.values(this.#loops),
       this.#podCidrReporter,
+      this.#context.rangeMonitor,
     ];
     await Promise.all(components.map((each) => each.close()));
     this.#peerMonitor?.close();
+    this.#context.routing[Symbol.dispose]();
   }
 
   #onNodesChanged(): void {
@@ -268,8 +284,9 @@ class NetworkManager implements Network {
   }
 
   async #syncOverlay(): Promise<void> {
-    const { node, nodes, ranges } = this.#context;
+    const { node, nodes, ranges, rangeMonitor } = this.#context;
     if (!nodes.synced) return;
+    rangeMonitor.check(ranges.current);
     const unroutable = unroutableNodes(nodes.list(), node.clusterCidr);
     this.#podCidrReporter.applied(new Map([...unroutable].filter(([name]) => name === node.name)));
     const routable = nodes.list().filter(({ metadata }) => !unroutable.has(metadata.name));

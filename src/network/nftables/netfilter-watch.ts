@@ -22,6 +22,8 @@ export interface NetfilterWatchOptions {
    * elements are ignored, because ban lists change them constantly.
    */
   onForeignChange(): void;
+  /** Called at each poll, so that other checks of the kernel need no timer of their own. */
+  onPoll?(): void;
 }
 
 export interface NetfilterWatch {
@@ -44,6 +46,7 @@ export function watchNetfilter(options: NetfilterWatchOptions): NetfilterWatch {
   function poll(): void {
     timer = clock.setTimer(intervalMs, poll);
     try {
+      options.onPoll?.();
       const legacy = families.flatMap((family) =>
         legacyTables(family).map((table) => legacyChecksum(family, table)),
       );

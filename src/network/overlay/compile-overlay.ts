@@ -15,6 +15,8 @@ export const overlay = {
   bridge: "trivet0",
   /** Exists only while a single node is offline. */
   retainedAddressDevice: "trivet-node",
+  /** Identifies the Service IPs that a node with an external CNI plugin has added to the loopback device. */
+  loopbackMetric: 4047,
   vni: 116,
   port: 8472,
   /** The port of the failure detector's messages, inside the tunnel. */

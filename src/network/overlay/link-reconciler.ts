@@ -1,34 +1,37 @@
 /**
- * Reconciles the pod bridge and the VXLAN device. A full pass starts eight processes, so it is skipped while the
- * desired state and a cheap snapshot of the kernel's state are unchanged.
+ * Reconciles the pod bridge and the VXLAN device. A full pass starts about ten processes, so it is skipped while the
+ * desired state and a snapshot of the kernel's state are unchanged.
  */
-import { readFileSync } from "node:fs";
-import { networkInterfaces } from "node:os";
-
 import type { Clock } from "#lib/base/ports.ts";
-import { familyOf } from "#kube/kinds/ip-families.ts";
+import { readRouting, routingTables } from "#network/kernel/routing.ts";
+import type { Device, Routing } from "#network/kernel/routing.ts";
+import type { RoutingWatch } from "#network/kernel/routing-watch.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { overlay } from "./compile-overlay.ts";
 import type { Overlay } from "./compile-overlay.ts";
-import { podMtu, reconcileBridge, reconcileRangeRoutes, reconcileVxlan } from "./links.ts";
+import { attachPorts, podMtu, reconcileBridge, reconcileRangeRoutes, reconcileVxlan } from "./links.ts";
 import type { ServiceAddresses } from "./links.ts";
 
 export interface LinkReconcilerOptions {
   run: Runner;
   clock: Clock;
+  routing: RoutingWatch;
   services: ServiceAddresses;
   underlayMtu?: number | undefined;
   /** Called if this process found no bridge at its start. The host has then rebooted, and no pod has a network. */
   onFirstBridge(): Promise<void>;
 }
 
-/** A periodic full pass covers what the snapshot omits: MTUs, checksum offload and FDB entries. */
+/** A periodic full pass covers what the snapshot omits, such as checksum offload and the underlay's MTU. */
 const fullSyncIntervalMs = 600_000;
 
 export class LinkReconciler {
   readonly #options: LinkReconcilerOptions;
   #hasSeenBridge = false;
   #last: { state: string; atMs: number; mtu: number } | undefined;
+  #observed: { version: number; snapshot: string; detachedPorts: string[] } | undefined;
+  /** The indexes of the pods' devices. The kernel detaches them if the bridge is deleted. */
+  #ports = new Set<number>();
 
   constructor(options: LinkReconcilerOptions) {
     this.#options = options;
@@ -37,7 +40,8 @@ export class LinkReconciler {
   /** Returns the pod MTU. If `addedRanges` is undefined, the routes of additional ServiceCIDRs are left unchanged. */
   async reconcile(desired: Overlay, addedRanges?: readonly string[]): Promise<number> {
     const { run, clock, services, underlayMtu } = this.#options;
-    const state = JSON.stringify([desired, addedRanges, snapshotLinks(desired)]);
+    const readState = (): string => JSON.stringify([desired, addedRanges, this.#observe()]);
+    const state = readState();
     const atMs = clock.monotonicMs();
     if (this.#last?.state === state && atMs - this.#last.atMs < fullSyncIntervalMs) return this.#last.mtu;
     this.#last = undefined;
@@ -45,33 +49,46 @@ export class LinkReconciler {
     const wasCreated = await reconcileBridge(run, desired, mtu, services);
     if (wasCreated && !this.#hasSeenBridge) await this.#options.onFirstBridge();
     this.#hasSeenBridge = true;
+    await attachPorts(run, this.#observe().detachedPorts);
     if (addedRanges !== undefined) await reconcileRangeRoutes(run, desired, addedRanges);
     await reconcileVxlan(run, desired, mtu);
     // Only a snapshot that needed no repair is known to be correct.
-    if (state === JSON.stringify([desired, addedRanges, snapshotLinks(desired)]))
-      this.#last = { state, atMs, mtu };
+    if (state === readState()) this.#last = { state, atMs, mtu };
     return mtu;
+  }
+
+  /** Reads the kernel's state only if it has changed. */
+  #observe(): { snapshot: string; detachedPorts: string[] } {
+    const version = this.#options.routing.version();
+    if (this.#observed?.version !== version) {
+      const routing = readRouting();
+      const detachedPorts = this.#trackPorts(routing.devices);
+      this.#observed = { version, snapshot: snapshotOf(routing), detachedPorts };
+    }
+    return { snapshot: this.#observed.snapshot, detachedPorts: this.#observed.detachedPorts };
+  }
+
+  /** Returns the names of the devices that were ports of the bridge, and now belong to none. */
+  #trackPorts(devices: readonly Device[]): string[] {
+    const bridge = devices.find(({ name }) => name === overlay.bridge);
+    const ports = devices.filter(({ index, master }) =>
+      master === undefined ? this.#ports.has(index) : master === bridge?.index,
+    );
+    this.#ports = new Set(ports.map(({ index }) => index));
+    return ports.filter(({ master }) => master === undefined).map(({ name }) => name);
   }
 }
 
-/** Reads the addresses, the routes and the tunnel's IPv4 neighbours without starting a process. */
-function snapshotLinks({ blocks }: Overlay): unknown {
-  const devices = networkInterfaces();
-  const lines = (table: string, device: string): string[] =>
-    readFileSync(`/proc/net/${table}`, "utf8")
-      .split("\n")
-      .filter((line) => line.includes(device));
-  // Keep the destination, source, next hop and metric, and drop the counters that follow.
-  const ipv6Routes = (device: string): string[] =>
-    blocks.some(({ podCIDR }) => familyOf(podCIDR) === "IPv6")
-      ? lines("ipv6_route", device).map((line) => line.split(" ", 6).join())
-      : [];
-  return [
-    [overlay.bridge, overlay.device].map((device) => [
-      devices[device],
-      lines("route", device),
-      ipv6Routes(device),
-    ]),
-    lines("arp", overlay.device),
-  ];
+/** Omits the link-local addresses and routes, which the kernel adds when the first pod starts. */
+function snapshotOf({ devices, addresses, routes, neighbours }: Routing): string {
+  const isOwn = (device: string): boolean => device === overlay.bridge || device === overlay.device;
+  return JSON.stringify([
+    devices.filter(({ name }) => isOwn(name)),
+    addresses.filter(({ device, address }) => isOwn(device) && !address.startsWith("fe80:")),
+    routes.filter(
+      ({ table, destination, nextHops }) =>
+        table === routingTables.main && isOwn(nextHops[0]!.device) && !destination.startsWith("fe80:"),
+    ),
+    neighbours.filter(({ device, isPermanent }) => device === overlay.device && isPermanent),
+  ]);
 }

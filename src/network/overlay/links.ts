@@ -3,6 +3,7 @@
  * Every function is idempotent.
  */
 import { splitCidrs, familyOf, singleHostCidr, filterByFamily } from "#kube/kinds/ip-families.ts";
+import { formatCidr, parseCidr } from "#kube/kinds/ip.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { ipv6MtuMin, overlay, overlayCommands, vxlanOverheadBytes } from "./compile-overlay.ts";
 import type { Overlay, OverlayState } from "./compile-overlay.ts";
@@ -85,10 +86,18 @@ export async function reconcileBridge(
   lines.push(`link set dev ${bridge} mtu ${mtu} up type bridge nf_call_ip6tables 1`);
   for (const address of desiredAddresses)
     if (!kept.includes(address)) lines.push(addAddress(address, bridge));
-  // The route's source is the gateway, to which pods on any node can reply through the overlay.
-  lines.push(...splitCidrs(services.serviceCidr).flatMap((range) => routeToBridge(range, desired)));
   await batch(run, "ip", lines);
+  await reconcileBridgeRoutes(run, desired, services);
   return missing;
+}
+
+/** Returns pods' devices to the bridge, with the settings that the bridge plugin gave them. */
+export function attachPorts(run: Runner, ports: readonly string[]): Promise<void> {
+  const lines = ports.flatMap((port) => [
+    `link set dev ${port} master ${overlay.bridge}`,
+    `link set dev ${port} type bridge_slave hairpin on`,
+  ]);
+  return batch(run, "ip", lines);
 }
 
 /** Reconciles the routes by which host processes reach Services in additional ServiceCIDRs. */
@@ -150,6 +159,32 @@ export async function removeLinks(run: Runner): Promise<void> {
     if (ifname === overlay.device || ifname === overlay.bridge)
       await run("ip", ["link", "del", "dev", ifname]);
   }
+}
+
+/** Routes are appended, because `replace` would delete a route that the host has for the same CIDR. */
+async function reconcileBridgeRoutes(
+  run: Runner,
+  desired: Overlay,
+  services: ServiceAddresses,
+): Promise<void> {
+  const { bridge } = overlay;
+  const routes = await listPerFamily(run, desired, `route show dev ${bridge}`, routeSchema);
+  const lines: string[] = [];
+  for (const { podCIDR, gatewayIP } of desired.blocks) {
+    // The kernel adds this route with the gateway address, but does not restore it.
+    const attributes = familyOf(podCIDR) === "IPv4" ? `src ${gatewayIP}` : "metric 256";
+    if (!routes.some(({ dst }) => dst === podCIDR))
+      lines.push(`route append ${podCIDR} dev ${bridge} proto kernel ${attributes}`);
+    // The route's source is the gateway, to which pods on any node can reply through the overlay.
+    for (const text of filterByFamily(familyOf(podCIDR), splitCidrs(services.serviceCidr))) {
+      const range = formatCidr(parseCidr(text)!);
+      const existing = routes.filter(({ dst }) => dst === range);
+      if (existing.some(({ prefsrc }) => prefsrc === gatewayIP)) continue;
+      lines.push(...existing.map(() => `route del ${range} dev ${bridge}`));
+      lines.push(`route append ${range} dev ${bridge} src ${gatewayIP}`);
+    }
+  }
+  await batch(run, "ip", lines);
 }
 
 function hasIPv6({ blocks }: Overlay): boolean {

@@ -10,7 +10,7 @@ import { summarizeNftError } from "#network/nftables/quarantine.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import type { Node } from "./objects.ts";
 
-interface ReporterOptions {
+export interface ReporterOptions {
   client: Client;
   clock: Clock;
   logger: Logger;
@@ -70,12 +70,12 @@ export class ProblemReporter {
       .slice(0, listedObjectsMax)
       .map((key) => `${key}: ${rejected.get(key)}`);
     if (rejected.size > listedObjectsMax) listed.push(`and ${rejected.size - listedObjectsMax} more`);
-    this.#report(listed.length === 0 ? undefined : { reason: objectsRejected, message: listed.join("; ") });
+    this.report(listed.length === 0 ? undefined : { reason: objectsRejected, message: listed.join("; ") });
   }
 
   /** Reports that the whole table could not be applied, and rethrows the error. */
   failed(error: unknown): never {
-    this.#report({
+    this.report({
       reason: rulesetRefused,
       message: `failed to apply nftables rules: ${summarizeNftError(error)}`,
     });
@@ -86,7 +86,8 @@ export class ProblemReporter {
     return this.#writer.close();
   }
 
-  #report(problem: { reason: string; message: string } | undefined): void {
+  /** Sets the condition, or removes it if `problem` is undefined. */
+  report(problem: { reason: string; message: string } | undefined): void {
     // The informer may not show the last write yet, so the Node alone does not tell whether another is needed.
     const isCurrent = [this.#problem, this.#condition()].every((each) => each?.message === problem?.message);
     this.#problem = problem;

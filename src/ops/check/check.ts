@@ -6,10 +6,12 @@ import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import type { Settings } from "#ops/config/settings.ts";
 import { statusProblems } from "#ops/diagnostics/datastore.ts";
+import { rangeConflictTitle } from "#ops/diagnostics/network.ts";
 import { objectProblems } from "#ops/diagnostics/objects.ts";
 import { failure } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-control.ts";
+import { hostRangeProblems } from "#ops/service/range-checks.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import { readinessProblem, sandboxProblem } from "#ops/status/readiness.ts";
@@ -19,6 +21,7 @@ import {
   checkFreePorts,
   checkFreeSpace,
   checkPodRequirements,
+  checkRoutes,
 } from "./host.ts";
 import { aborted, resultOf, skipped } from "./result.ts";
 import type { CheckResult } from "./result.ts";
@@ -44,6 +47,11 @@ export async function* runChecks(options: CheckOptions): AsyncGenerator<CheckRes
   yield* await attempt("free-space", checkFreeSpace(dataDir));
   if (!isStarted(dataDir))
     yield* await attempt("ports", checkFreePorts(role === "witness" ? { peer: ports.peer } : ports));
+  if (role !== "witness")
+    yield* await attempt(
+      "routes",
+      checkRoutes(identity, () => readSettingsInput(options).all),
+    );
   if (identity === undefined) return;
 
   yield* await attempt("flush-time", checkFlushTime(dataDir, identity.name, role !== "worker"));
@@ -79,7 +87,8 @@ async function checkLocalNode(dataDir: string): Promise<CheckResult> {
 }
 
 /** Leaves the user's own workloads to `trivet status`. */
-function checkCluster({ settings }: NodeIdentity, options: CheckOptions): Promise<CheckResult[]> {
+function checkCluster(identity: NodeIdentity, options: CheckOptions): Promise<CheckResult[]> {
+  const { clusterDomain } = identity.settings;
   const { dataDir } = options;
   return withAdminClient(dataDir, async (client) => {
     const { items: nodes } = await client.list(resources.nodes);
@@ -88,6 +97,10 @@ function checkCluster({ settings }: NodeIdentity, options: CheckOptions): Promis
       ...objectProblems({ nodes, pods: [], deployments: [], claims: [], storageClasses: [] }, Date.now()),
     ];
     const nodeNames = nodes.filter(isReadyTrivetNode).map(({ metadata }) => metadata.name);
+    // The local node may not have reported its conflict yet.
+    const rangeProblem =
+      hostRangeProblems(identity).find(({ severity }) => severity === "failure") ??
+      problems.find(({ title }) => title === rangeConflictTitle);
     const results = await Promise.all([
       attempt(
         "add-ons",
@@ -95,7 +108,7 @@ function checkCluster({ settings }: NodeIdentity, options: CheckOptions): Promis
       ),
       attempt(
         "pods",
-        checkWorkloads(client, { ...options, nodeNames, clusterDomain: settings.clusterDomain }),
+        checkWorkloads(client, { ...options, nodeNames, clusterDomain, rangeConflict: rangeProblem?.cause }),
       ),
     ]);
     return [resultOf("cluster", problems), ...results.flat()];

@@ -5,16 +5,21 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { missingControllers } from "#lib/host/cgroups.ts";
 import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { proxyFor } from "#lib/http/proxy-rules.ts";
-import type { NodePorts } from "#cluster/state/identity.ts";
+import type { NodeIdentity, NodePorts } from "#cluster/state/identity.ts";
+import { readHostNetwork } from "#network/overlay/host-networks.ts";
+import type { Settings } from "#ops/config/settings.ts";
 import { failure } from "#ops/diagnostics/problem.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
 import { slowDiskProblem } from "#ops/diagnostics/slow-disk.ts";
+import { defaultAddresses } from "#ops/service/host-addresses.ts";
 import { platformProblems } from "#ops/service/host-platform.ts";
 import { layoutProblems } from "#ops/service/layout-checks.ts";
 import { diskProblem, portProblem } from "#ops/service/preflight.ts";
 import { missingPackages, programProblems } from "#ops/service/program-checks.ts";
+import { hostRangeProblems } from "#ops/service/range-checks.ts";
 import { outdatedProgramProblems } from "#ops/service/unpacked-programs.ts";
-import { resultOf } from "./result.ts";
+import { newClusterSettings } from "#ops/setup/new-cluster.ts";
+import { resultOf, skipped } from "./result.ts";
 import type { CheckResult } from "./result.ts";
 
 const flushSamples = 5;
@@ -42,6 +47,23 @@ export async function checkPodRequirements(dataDir: string, cni: string | undefi
 export async function checkFreeSpace(dataDir: string): Promise<CheckResult> {
   const problem = diskProblem(dataDir);
   return resultOf("free-space", problem ? [problem] : []);
+}
+
+/** On a host without a node, checks the ranges that `trivet up` would choose. */
+export async function checkRoutes(
+  identity: NodeIdentity | undefined,
+  readSettings: () => Settings,
+): Promise<CheckResult> {
+  if (identity !== undefined) return resultOf("routes", hostRangeProblems(identity));
+  const values = readSettings();
+  if (values.join?.length) return skipped("routes", "the join checks the cluster's ranges");
+  const address = values.address ?? defaultAddresses().address;
+  const settings = newClusterSettings(values, address, readHostNetwork());
+  return resultOf(
+    "routes",
+    hostRangeProblems({ role: "control-plane", address, settings }),
+    `pods ${settings.clusterCidr}, Services ${settings.serviceCidr}`,
+  );
 }
 
 export async function checkFreePorts(ports: Partial<NodePorts>): Promise<CheckResult> {

@@ -10,7 +10,12 @@ export const networkChecks = ["dns", "services", "packets"];
 
 const firewallStep = "Allow traffic from the pod CIDR in the node's firewall, and check the node's log.";
 
-export function networkResults(servers: readonly Pod[], clients: readonly Pod[]): CheckResult[] {
+/** A `rangeConflict` explains any lost connection, so it replaces the other remedies. */
+export function networkResults(
+  servers: readonly Pod[],
+  clients: readonly Pod[],
+  rangeConflict?: string,
+): CheckResult[] {
   if (clients.length === 0) return networkChecks.map((name) => skipped(name, "no pod ran"));
   const failed = clients.flatMap(({ spec, status }) =>
     (status?.containerStatuses?.[0]?.state?.terminated?.message ?? "").split("\n").map((line) => {
@@ -22,8 +27,11 @@ export function networkResults(servers: readonly Pod[], clients: readonly Pod[])
   );
   const placesOf = (test: string): Set<string> =>
     new Set(failed.filter((each) => each.test === test).map(({ place }) => place));
+  const routingStep = rangeConflict && `Fix the routing conflict first: ${rangeConflict}.`;
   const problem = (places: Set<string>, title: string, cause: string, nextStep: string): Problem[] =>
-    places.size === 0 ? [] : [failure(title, `${cause} ${abbreviateNames([...places].sort())}`, nextStep)];
+    places.size === 0
+      ? []
+      : [failure(title, `${cause} ${abbreviateNames([...places].sort())}`, routingStep ?? nextStep)];
   const packets = [
     ...problem(
       placesOf("ping"),

@@ -16,6 +16,8 @@ import type { PodOutcome } from "./test-namespace.ts";
 export interface WorkloadOptions {
   nodeNames: string[];
   clusterDomain: string;
+  /** A known conflict between a host's routes and the cluster's ranges. */
+  rangeConflict?: string | undefined;
   /** The limit for all pods together. */
   timeoutMs: number;
   signal: AbortSignal;
@@ -35,7 +37,7 @@ export async function checkWorkloads(client: Client, options: WorkloadOptions): 
 
 async function checkNetwork(
   namespace: TestNamespace,
-  { nodeNames, clusterDomain, timeoutMs }: WorkloadOptions,
+  { nodeNames, clusterDomain, timeoutMs, rangeConflict }: WorkloadOptions,
 ): Promise<CheckResult[]> {
   const deadlineMs = performance.now() + timeoutMs;
   const ip = (await namespace.add(services, service)).spec.clusterIP!;
@@ -70,7 +72,7 @@ async function checkNetwork(
           ),
         ],
   );
-  return [resultOf("pods", problems), ...networkResults(servers, successful(finished))];
+  return [resultOf("pods", problems), ...networkResults(servers, successful(finished), rangeConflict)];
 }
 
 async function checkVolume(

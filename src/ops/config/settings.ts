@@ -86,12 +86,12 @@ export const settings = {
     "cluster-cidr": setting(
       "<cidrs>",
       value.podRanges,
-      `pod address ranges, one per IP family (default: ${defaultSettings.clusterCidr})`,
+      `pod address ranges, one per IP family (default: ${defaultSettings.clusterCidr}, or another if the host uses it)`,
     ),
     "service-cidr": setting(
       "<cidrs>",
       value.serviceRanges,
-      `Service address ranges, one per IP family (default: ${defaultSettings.serviceCidr})`,
+      `Service address ranges, one per IP family (default: ${defaultSettings.serviceCidr}, or another if the host uses it)`,
     ),
     cni: setting(
       "<plugin>",

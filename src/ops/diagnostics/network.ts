@@ -2,7 +2,7 @@
 import { networkConditions, rulesetRefused } from "#kube/contracts/conditions.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import type { Problem } from "./problem.ts";
-import { subjectOf } from "./problem.ts";
+import { problemOf, subjectOf } from "./problem.ts";
 
 const descriptions = new Map<string, Pick<Problem, "severity" | "title" | "nextStep">>([
   [
@@ -32,6 +32,8 @@ const descriptions = new Map<string, Pick<Problem, "severity" | "title" | "nextS
   ],
 ]);
 
+export const rangeConflictTitle = "has a network or route that conflicts with the cluster's ranges";
+
 const rejectedRuleset = {
   severity: "failure",
   nextStep:
@@ -42,9 +44,12 @@ const rejectedRuleset = {
 export function networkProblems(nodes: readonly Node[]): Problem[] {
   const all = nodes.flatMap((node) =>
     (node.status?.conditions ?? []).flatMap(({ type, status, reason, message = "" }): Problem[] => {
-      const description = descriptions.get(type);
-      if (description === undefined || status !== "True") return [];
+      if (status !== "True") return [];
       const subject = subjectOf("v1", "Node", node);
+      if (type === networkConditions.ranges)
+        return [{ ...problemOf("failure", rangeConflictTitle, message), subject }];
+      const description = descriptions.get(type);
+      if (description === undefined) return [];
       return [{ ...description, ...(reason === rulesetRefused && rejectedRuleset), subject, cause: message }];
     }),
   );

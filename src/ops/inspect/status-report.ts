@@ -17,6 +17,7 @@ import { summarizeVolume, volumeFailoverProblems } from "#ops/diagnostics/replic
 import type { VolumeSummary } from "#ops/diagnostics/replication.ts";
 import { clockProblem, fullDiskProblem } from "#ops/service/host-problems.ts";
 import { findNode, runningVersion } from "#ops/service/process-control.ts";
+import { hostRangeProblems } from "#ops/service/range-checks.ts";
 import type { RecentRestarts } from "#ops/service/restarts.ts";
 import { recentRestarts, explainUnresponsive } from "#ops/service/restarts.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
@@ -35,6 +36,8 @@ export interface StatusReport extends NodeStatus, ReleaseStatus {
   restarts?: RecentRestarts;
   /** What the other members report. Present only if this node cannot write. */
   quorum?: QuorumVerdict;
+  /** Facts about this host that need no action. */
+  notes?: string[];
   resilience?: Resilience;
   problems?: Problem[];
   replicatedVolumes?: VolumeSummary[];
@@ -66,8 +69,11 @@ export async function collectStatus(identity: NodeIdentity, options: ReportOptio
   const restarts = recentRestarts(dataDir);
   const reason =
     status && needsRestore(status) ? await withRestoreAdvice(status, dataDir) : sandboxProblem(dataDir);
+  const workloads = readsCluster ? await checkWorkloads(status, options) : undefined;
+  const ranges = checkRanges(identity, workloads?.problems);
   const warnings = [
     fullDiskProblem(dataDir),
+    ...ranges.warnings,
     ...(status?.warnings ?? []),
     status && isolationWarning(status),
   ].filter((each) => each !== undefined);
@@ -76,7 +82,8 @@ export async function collectStatus(identity: NodeIdentity, options: ReportOptio
     ...(reason !== undefined && { ready: false, reason }),
     ...(warnings.length > 0 && { warnings }),
     ...(readsCluster && (await checkQuorum(status, dataDir))),
-    ...(readsCluster && (await checkWorkloads(status, options))),
+    ...(ranges.notes.length > 0 && { notes: ranges.notes }),
+    ...workloads,
     ...(await releaseStatus(dataDir, identity, version, readsCluster && status.ready)),
     ...(restarts && { restarts }),
   };
@@ -89,10 +96,12 @@ export async function collectWorkerStatus(identity: NodeIdentity, { dataDir, ver
     ? await probeApi(dataDir, identity).catch((error) => diagnoseWorker(dataDir, identity, error))
     : undefined;
   const sandbox = sandboxProblem(dataDir);
+  const ranges = checkRanges(identity);
   const warnings = [
     fullDiskProblem(dataDir),
     problem && `${problem.isRevoked ? "" : "failed to reach the API: "}${problem.message}`,
     sandbox,
+    ...ranges.warnings,
   ].filter((each) => each !== undefined);
   const report = {
     node: identity.name,
@@ -103,8 +112,25 @@ export async function collectWorkerStatus(identity: NodeIdentity, { dataDir, ver
     ...(await releaseStatus(dataDir, identity, version, false)),
     ...(restarts && { restarts }),
     ...(warnings.length > 0 && { warnings }),
+    ...(ranges.notes.length > 0 && { notes: ranges.notes }),
   };
   return { report, isHealthy: running && !problem?.isRevoked && sandbox === undefined };
+}
+
+/** A conflict can cut the node off before it has reported the conflict, so the command checks its own host too. */
+function checkRanges(
+  identity: NodeIdentity,
+  reported: readonly Problem[] = [],
+): { warnings: string[]; notes: string[] } {
+  const found = hostRangeProblems(identity).filter(
+    ({ cause }) => !reported.some((each) => each.cause.includes(cause)),
+  );
+  return {
+    warnings: found.flatMap(({ severity, cause, nextStep }) =>
+      severity === "note" ? [] : `${cause}; ${nextStep}`,
+    ),
+    notes: found.flatMap(({ severity, cause }) => (severity === "note" ? `network: ${cause}` : [])),
+  };
 }
 
 async function withRestoreAdvice({ reason }: NodeStatus, dataDir: string): Promise<string> {
@@ -172,7 +198,10 @@ async function checkQuorum(
 }
 
 /** A check that fails is reported as not checked, because that is when the rest of the status is needed most. */
-async function checkWorkloads(status: NodeStatus, { dataDir, version, addonChecks }: ReportOptions) {
+async function checkWorkloads(
+  status: NodeStatus,
+  { dataDir, version, addonChecks }: ReportOptions,
+): Promise<Pick<StatusReport, "resilience" | "problems" | "replicatedVolumes">> {
   if (status.highAvailability.failuresToQuorumLoss < 0)
     return { resilience: { notChecked: "this node has no datastore quorum" } };
   const { readReport } = await import("#control-plane/manager/resilience-report.ts");

@@ -2,13 +2,14 @@
 import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import * as v from "valibot";
 import { errorMessage } from "#lib/base/errors.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { StateQuery } from "#lib/base/state-query.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { BackupSecrets, BackupSummary } from "#cluster/recovery/backup.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { readIdentity } from "#cluster/state/identity.ts";
+import { clusterSettingsSchema, readIdentity } from "#cluster/state/identity.ts";
 import type { NewNode } from "#cluster/membership/join.ts";
 import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import { updateNodeSettings, readNodeSettings } from "#cluster/state/node-settings.ts";
@@ -25,6 +26,7 @@ import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { parseNewAddress } from "#ops/setup/address-change.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
+import { requireUsableRanges } from "#ops/setup/host-ranges.ts";
 import { checkHost, installHostPackages, requireFreePorts, startAndWait } from "#ops/setup/start.ts";
 import { kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
 import { queryLocalState } from "#ops/query/state-query.ts";
@@ -99,10 +101,18 @@ export async function restoreCluster(
 /** Changes nothing. Returns the packages to install. */
 async function checkRestore(
   context: OperationContext,
-  { node }: RestorePlan,
+  { node, summary }: RestorePlan,
   options: RestoreOptions,
 ): Promise<string[]> {
   await checkEncryptionFiles(options);
+  const { settings } = summary.header;
+  const current = tryReadIdentity(options.dataDir)?.settings;
+  // The restore itself rejects invalid settings. A host that already has these ranges loses nothing.
+  if (
+    v.is(clusterSettingsSchema, settings) &&
+    (settings.clusterCidr !== current?.clusterCidr || settings.serviceCidr !== current.serviceCidr)
+  )
+    requireUsableRanges(settings);
   // A running node frees its ports when it is stopped.
   if (!isStarted(options.dataDir)) await requireFreePorts(node.ports);
   return checkHost(context, options.dataDir);

@@ -4,12 +4,19 @@ import { connect } from "node:net";
 import { splitHostPort } from "#lib/base/host-port.ts";
 import type { JoinAddress, NewNode } from "#cluster/membership/join.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
+import { readHostNetwork, usedNetworks } from "#network/overlay/host-networks.ts";
 import { deviceAddresses, hostAddresses } from "#ops/service/host-addresses.ts";
 
 const connectTimeoutMs = 5000;
+/** Bounds the request on a router. The node checks the remaining routes itself before it starts. */
+const usedNetworksMax = 200;
 
 export async function joinAddress(node: NewNode, endpoint: string): Promise<JoinAddress> {
-  const fallback = { address: node.address, machineAddresses: hostAddresses() };
+  const fallback = {
+    address: node.address,
+    machineAddresses: hostAddresses(),
+    usedNetworks: usedNetworks(readHostNetwork()).slice(0, usedNetworksMax),
+  };
   const source = node.addressGiven === true ? undefined : await sourceAddress(endpoint);
   const candidates = deviceAddresses(familyOf(node.address), source);
   // The source address is not a candidate if it is loopback, temporary, or in the other IP family.

@@ -11,7 +11,9 @@ import { readToken } from "#ops/config/input-files.ts";
 import { defaultTimeoutSeconds, settings as declared } from "#ops/config/settings.ts";
 import type { SettingsInput } from "#ops/config/sources.ts";
 import { familiesIn, familyOf } from "#kube/kinds/ip-families.ts";
-import { initialSettings, newClusterSettings } from "./new-cluster.ts";
+import { readHostNetwork, withoutPodNetworks } from "#network/overlay/host-networks.ts";
+import { rangeWarnings } from "./host-ranges.ts";
+import { describeRanges, initialSettings, newClusterSettings } from "./new-cluster.ts";
 import { newNode } from "./settings-input.ts";
 import type { SetupContext } from "./group.ts";
 import { mtuProblem } from "./groups/mtu.ts";
@@ -24,6 +26,8 @@ export interface Bootstrap {
   cni?: string | undefined;
   /** The API servers to join. Empty if the node creates a cluster. */
   endpoints: readonly string[];
+  /** What the user should know about a new cluster's address ranges. */
+  notes?: string[];
   /** Rejects if another machine has an address that the new cluster would take. */
   checkAddresses?(): Promise<void>;
   /** Makes the checks of `create` that need the cluster, and changes nothing. */
@@ -33,7 +37,11 @@ export interface Bootstrap {
 }
 
 /** Changes nothing. Throws if the settings conflict. */
-export function planBootstrap(input: SettingsInput, setup: SetupContext, joinToken?: JoinUrl): Bootstrap {
+export function planBootstrap(
+  input: SettingsInput,
+  setup: SetupContext & { isSourceRunning?: boolean },
+  joinToken?: JoinUrl,
+): Bootstrap {
   const { all, originOf } = input;
   const { role = declared.role.default, join = [] } = all;
   const { version } = setup.context;
@@ -56,7 +64,8 @@ export function planBootstrap(input: SettingsInput, setup: SetupContext, joinTok
         `${originOf("role")} is ${role}, which cannot create a cluster: list a control-plane node in "join"`,
       );
     const initial = initialSettings(all["pod-failover"]);
-    const settings = newClusterSettings(all, node.address);
+    const host = setup.isSourceRunning === true ? withoutPodNetworks(readHostNetwork()) : readHostNetwork();
+    const settings = newClusterSettings(all, node.address, host);
     const firstNode = inPrimaryFamily(node, settings);
     const second = all["second-address"];
     if (second !== undefined && familyOf(second) !== familiesIn(settings.serviceCidr)[1])
@@ -75,6 +84,13 @@ export function planBootstrap(input: SettingsInput, setup: SetupContext, joinTok
       role,
       cni: settings.cni,
       endpoints: [],
+      notes:
+        setup.isSourceRunning === true
+          ? []
+          : [
+              ...describeRanges(all, settings, host),
+              ...rangeWarnings({ role, address: firstNode.address, settings }),
+            ],
       checkAddresses,
       create: () => createCluster(firstNode, settings, initial),
     };

@@ -20,6 +20,7 @@ import {
   saveDatastore,
   saveEtcdApiPort,
 } from "./datastore.ts";
+import { rangeWarnings, requireSafeStart } from "./host-ranges.ts";
 import { ignoredFlagWarnings } from "./ignored-flags.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { requireFreePort } from "#ops/service/preflight.ts";
@@ -109,6 +110,7 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
   if (usesWireGuard) await checkWireGuard(context);
   requireNotSuperseded(dataDir);
   run.onPlan(plan, true);
+  for (const line of bootstrap.notes ?? []) run.warn(line);
   if (run.dryRun) {
     await bootstrap.preview?.();
     return { kind: "would-create", name: node.name, role, endpoints };
@@ -118,7 +120,12 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
   await bootstrapNode(bootstrap, run);
   // Without this record, a repeated command would apply a joining node's cluster settings.
   writePlan(plan, dataDir);
-  if (isJoining && readIdentity(dataDir)?.settings.wireguard) await prepareWireGuard(context);
+  if (isJoining) {
+    const identity = readIdentity(dataDir)!;
+    requireSafeStart(identity);
+    for (const line of rangeWarnings(identity)) run.warn(line);
+    if (identity.settings.wireguard) await prepareWireGuard(context);
+  }
   const kubeconfig = await startAndSend(run, plan);
   if (!isJoining) return { kind: "up", kubeconfig };
   return run.start ? { kind: "joined", name: node.name } : { kind: "done" };
@@ -139,7 +146,9 @@ async function updateNode(run: Run, identity: NodeIdentity): Promise<SetupOutcom
   const staysUp =
     !mustRestart && findNode(dataDir) !== undefined && (await readinessProblem(dataDir)) === undefined;
   const packages = staysUp ? undefined : await checkStart(run, identity, hasChanges);
+  if (run.start && !isStarted(dataDir)) requireSafeStart(identity);
   run.onPlan(plan, false);
+  for (const line of rangeWarnings(identity)) run.warn(line);
   if (run.dryRun) {
     if (staysUp || run.start) await previewPlan(plan, run);
     return { kind: "would-change", hasChanges, mustRestart };

@@ -1,0 +1,88 @@
+/**
+ * `kernel.test.ts` runs this program in an empty network namespace. It removes each part of the pod network in turn,
+ * and checks that the removal is noticed and repaired.
+ */
+import assert from "node:assert/strict";
+import { systemClock } from "#lib/async/system-clock.ts";
+import { RoutingWatch } from "#network/kernel/routing-watch.ts";
+import { hostRunner } from "#network/kernel/tools.ts";
+import type { Node } from "#network/state/objects.ts";
+import { compileOverlay, overlay } from "./compile-overlay.ts";
+import { readHostNetwork, usedNetworks } from "./host-networks.ts";
+import { LinkReconciler } from "./link-reconciler.ts";
+
+const shell = (script: string) => hostRunner("sh", ["-ec", script]);
+// Without link-local addresses, the kernel changes nothing on its own.
+await shell(`echo 1 >/proc/sys/net/ipv6/conf/default/addr_gen_mode
+  ip link add eth0 up type bridge; ip addr add 192.0.2.1/24 dev eth0`);
+const nodes = [1, 2].map((index) => ({
+  metadata: { name: `n${index}` },
+  spec: { podCIDRs: [`10.42.${index}.0/24`, `fd10:42:0:${index}::/64`] },
+  status: { addresses: [{ type: "InternalIP", address: `192.0.2.${index}` }] },
+}));
+const self = { name: "n1", nodeIP: "192.0.2.1", families: ["IPv4", "IPv6"] } as const;
+const desired = compileOverlay(nodes as Node[], self)!;
+let commandCount = 0;
+using routing = new RoutingWatch(overlay.device);
+const reconciler = new LinkReconciler({
+  run(...call) {
+    commandCount++;
+    return hostRunner(...call);
+  },
+  clock: systemClock,
+  routing,
+  services: { serviceCidr: "10.43.0.0/16,fd10:43::/112", ownServiceIPs: ["10.43.0.10"] },
+  onFirstBridge: () => Promise.resolve(),
+});
+
+/** Reconciles until a pass starts no process. */
+async function settle(): Promise<void> {
+  for (let round = 0; round < 5; round++) {
+    commandCount = 0;
+    await reconciler.reconcile(desired, ["10.45.0.0/24"]);
+    if (commandCount === 0) return;
+  }
+  assert.fail("an unchanged network still starts processes");
+}
+
+/** Omits the kernel's route to the IPv6 tunnel address, which the local table makes redundant. */
+const kernelState = () =>
+  shell(`{ ip -4 route; ip -6 route; ip neigh show nud permanent; bridge fdb show dev trivet-vxlan
+    ip -brief addr | tr -s ' ' | cut -d' ' -f1,3- | tr ' ' '\\n'; ip -o link show up | grep -o ': [^ ]*:\\|mtu [0-9]*\\|master [^ ]*'
+  } | sed 's/ linkdown//; /ffff dev/d' | sort`);
+
+await settle();
+await shell("ip link add pod up master trivet0 type veth peer name inside");
+await settle();
+const expected = await kernelState();
+for (const damage of [
+  "ip route del 10.42.2.0/24",
+  "ip route del 10.42.2.0/24",
+  "ip route flush dev trivet0",
+  "ip -6 route flush dev trivet0; ip -6 route flush dev trivet-vxlan",
+  "ip addr flush dev trivet0",
+  "ip addr flush dev trivet-vxlan",
+  "ip -4 neigh flush dev trivet-vxlan nud permanent",
+  "ip -6 neigh flush dev trivet-vxlan nud permanent",
+  `bridge fdb del ${desired.peers[0]!.mac} dev trivet-vxlan dst 192.0.2.2 self`,
+  "ip link set trivet0 down; ip link set trivet-vxlan mtu 1300",
+  "ip link del trivet-vxlan",
+  "ip link del trivet0",
+]) {
+  const version = routing.version();
+  await shell(damage);
+  assert.notEqual(routing.version(), version, damage);
+  await settle();
+  assert.equal(await kernelState(), expected, damage);
+}
+
+// Trivet's own addresses and routes are not networks of the host.
+assert.deepEqual(
+  usedNetworks({ ...readHostNetwork(), resolvers: [] }).filter(({ cidr }) => /^(10\.|fd10)/.test(cidr)),
+  [],
+);
+
+// A repair leaves the host's route for the Service range in place.
+await shell("ip route replace 10.43.0.0/16 dev eth0");
+await settle();
+assert.match(await shell("ip route show 10.43.0.0/16"), /dev eth0.*\n.*dev trivet0/);
