@@ -11,6 +11,7 @@ import * as resources from "#kube/kinds/resources.ts";
 import type { Node } from "#kube/kinds/resources.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import { Metrics } from "#lib/base/metrics.ts";
+import { listen } from "#network/dns/listener.ts";
 import { startDns } from "#network/dns/start.ts";
 import { AddedServiceCidrs } from "#network/proxy/added-service-cidrs.ts";
 import { hostRunner as run } from "#network/kernel/tools.ts";
@@ -24,17 +25,17 @@ const client = createClient({ transport: handler, userAgent: "bench" });
 const logger = { debug() {}, info() {}, warn: console.error, error: console.error };
 const common = { client, clock, logger, metrics: new Metrics() };
 
-if (values.part === "dns")
-  await startDns({
+if (values.part === "dns") {
+  const { handle } = startDns({
     ...common,
     nodeName: "bench",
-    bindAddresses: [values.address],
     clusterDomain: "cluster.local",
     dnsServiceIP: "10.96.0.10",
     upstreams: [],
     avoids: () => false,
   });
-else {
+  await listen(values.address, 53, handle);
+} else {
   const nodes = createInformer<Node>({ ...common, resource: resources.nodes });
   const ranges = { clusterCidr: "10.42.0.0/16", serviceCidr: "10.96.0.0/16" };
   const node = { name: "bench", nodeIPs: [values.address], ownServiceIPs: [], ...ranges };

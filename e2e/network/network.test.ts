@@ -9,6 +9,9 @@ import { waitUntil } from "#lib/async/wait.ts";
 
 import { createLab, openLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
+import { findProcess } from "#lab/node-process.ts";
+import { identifyProcess, signal, waitForExit } from "#lab/processes.ts";
+import { kubernetesVersion } from "#lib/base/version.ts";
 import { waitTimeoutMs, python, waitFor } from "../harness/harness.ts";
 import { iptablesFirewall, nftablesFirewall } from "./firewalls.ts";
 
@@ -158,6 +161,31 @@ test("pods and nodes resolve names at the DNS Service's address, on every node",
   }
   const { stdout } = await lab.run("n2", ["timeout", "5", "busybox", ...query]);
   assert.match(stdout, /10\.43\.0\.100/);
+});
+
+test("dnsmasq, a host port and Docker's DNAT get port 53 of the node, and never the cluster's queries", async () => {
+  const nodeIP = lab.host("n1").address;
+  const atNode = async () => (await lab.run("n2", dig(nodeIP))).stdout.trim();
+  const assertClusterDns = async () => {
+    await assertLookups((argv) => inPod("a1", argv));
+    await assertLookups((argv) => lab.run("n1", argv));
+  };
+  assert.notEqual(await atNode(), "10.43.0.100", "the cluster DNS does not serve the network");
+  for (const flags of [[], ["--bind-interfaces"]]) {
+    await using _server = await startDnsmasq("n1", flags);
+    await eventually(async () => assert.equal(await atNode(), "192.0.2.53"));
+    await assertClusterDns();
+  }
+  await startPod("h3", "n1", 53);
+  assert.match(await lab.mustRun("n2", client(nodeIP, 53, "udp")), /^h3 /);
+  const docker = (verb: string) => `for chain in PREROUTING OUTPUT; do
+    iptables -t nat ${verb} $chain -m addrtype --dst-type LOCAL -p tcp --dport 53 -j DNAT --to ${ip("h3")}:8080; done`;
+  await lab.mustRun("n1", ["sh", "-ec", docker("-I")]);
+  assert.match(await requestFromHost("n2", nodeIP, 53), /^h3 /);
+  await assertClusterDns();
+  await whileHanging(["n1"], () => eventually(assertClusterDns));
+  await lab.mustRun("n1", ["sh", "-ec", docker("-D")]);
+  await callPlugins("DEL", "h3", "n1", 53);
 });
 
 test("with session affinity a client stays with its endpoint", async () => {
@@ -340,6 +368,23 @@ test("a NetworkPolicy allows only the listed peers and the node's probes", async
   await publish();
   await eventually(async () => assert.match(await requestFromPod("a2", ip("b1"), 8080), /^b1 /));
   await eventually(async () => assert.equal((await inPod("a1", ping)).code, 0));
+});
+
+test("other nodes answer for a node that hangs, despite firewalls and a policy that denies all egress", async (t) => {
+  t.after(() => publish());
+  await publish({ policies: [{ podSelector: {}, policyTypes: ["Egress"] }] });
+  await eventually(async () => assert.equal(await requestFromPod("c1", ip("a1"), 8080), ""));
+  const assertClusterDns = (pod: string) => eventually(() => assertLookups((argv) => inPod(pod, argv)));
+  await using _server = await startDnsmasq("n3", []);
+  await assertClusterDns("c1");
+  await whileHanging(["n3"], async () => {
+    await assertClusterDns("c1");
+    const direct = await inPod("c1", dig("10.42.1.1"));
+    assert.match(direct.stdout, /timed out/, "the policy still applies to another node's own address");
+  });
+  // The reused port now has a conntrack entry for one of these nodes.
+  await whileHanging(["n1", "n2"], () => assertClusterDns("c1"));
+  await whileHanging(["n1"], () => assertClusterDns("a1"));
 });
 
 test("traffic that leaves the cluster is masqueraded with the node's address", async () => {
@@ -525,6 +570,38 @@ function inPod(pod: string, argv: string[]) {
   return lab.run(host, ["nsenter", `--net=/run/netns/${pod}`, ...argv]);
 }
 
+/** Looks up a Service over UDP from a new and from a reused port, and over TCP. Every lookup must succeed. */
+async function assertLookups(run: (argv: string[]) => Promise<{ stdout: string }>): Promise<void> {
+  const queries = [[], ["-b", "0.0.0.0#4053"], ["+tcp"]].map((flags) => dig("10.43.0.10", flags));
+  for (const argv of queries) assert.equal((await run(argv)).stdout, "10.43.0.100\n", argv.join(" "));
+}
+
+function dig(server: string, flags: string[] = []): string[] {
+  return ["dig", "+short", "+tries=1", "+time=2", ...flags, `@${server}`, "web.default.svc.cluster.local"];
+}
+
+/** Starts a dnsmasq that answers every query with 192.0.2.53. */
+async function startDnsmasq(host: string, flags: string[]): Promise<AsyncDisposable> {
+  const argv = ["dnsmasq", "-C", "/dev/null", "--no-daemon", "--no-resolv", "--address=/#/192.0.2.53"];
+  const server = identifyProcess(await lab.spawn(host, "dnsmasq", [...argv, ...flags], { once: true }))!;
+  return {
+    async [Symbol.asyncDispose]() {
+      signal(server, "SIGTERM");
+      await waitForExit(server, waitTimeoutMs);
+    },
+  };
+}
+
+async function whileHanging(hosts: string[], check: () => Promise<void>): Promise<void> {
+  const processes = hosts.map((host) => findProcess(lab.id, host, /^\S+ \S+\/network\/node\.ts /)!);
+  for (const each of processes) signal(each, "SIGSTOP");
+  try {
+    await check();
+  } finally {
+    for (const each of processes) signal(each, "SIGCONT");
+  }
+}
+
 function client(address: string, port: number, protocol = "tcp"): string[] {
   if (protocol === "tcp") return ["timeout", "2", "busybox", "nc", address, String(port)];
   return [python, "-IS", `${source}/ask.py`, address, String(port)];
@@ -586,7 +663,11 @@ async function publish({
       .map(({ name, address, index }) => ({
         metadata: { name },
         spec: { podCIDR: `10.42.${index}.0/24` },
-        status: { addresses: [{ type: "InternalIP", address }] },
+        status: {
+          addresses: [{ type: "InternalIP", address }],
+          conditions: [{ type: "Ready", status: "True" }],
+          nodeInfo: { kubeletVersion: kubernetesVersion },
+        },
       })),
     "/api/v1/pods": [...pods.values()].map((pod) => ({
       metadata: { name: pod.name, namespace: "default", labels: { name: pod.name } },

@@ -12,7 +12,8 @@ import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { prepareCni } from "#network/cni/node-cni.ts";
 import { removeNetwork, startNetwork } from "#network/manager/start.ts";
-import { startDns } from "#network/dns/start.ts";
+import { DnsFrontend } from "#network/dns/frontend.ts";
+import { startNodeDns } from "#network/dns/node-dns.ts";
 
 const dataDir = "/var/lib/trivet";
 const [nodeName, nodeIP] = process.argv.slice(2) as [string, string];
@@ -53,6 +54,7 @@ const cni = await prepareCni({
   clock: systemClock,
   logger,
 });
+const frontend = new DnsFrontend({ dnsServiceIP: "10.43.0.10", nodeIP, clock: systemClock, logger });
 const network = await startNetwork({
   client,
   nodeName,
@@ -62,6 +64,7 @@ const network = await startNetwork({
   ownServiceIPs: ["10.43.0.10"],
   servedPorts: [10_250],
   localhostNodePorts: nodeName === "n2",
+  onNftablesChange: () => frontend.repair(),
   machines: reachability,
   configureCni: cni.configure,
   cniDataDir: "/var/lib/trivet/cni/data",
@@ -69,10 +72,9 @@ const network = await startNetwork({
   logger,
 });
 const { gatewayIP } = await network.ready;
-const dns = await startDns({
+const dns = startNodeDns(frontend, {
   client,
   nodeName,
-  bindAddresses: ["10.43.0.10", gatewayIP],
   clusterDomain: "cluster.local",
   dnsServiceIP: "10.43.0.10",
   upstreams: [],
@@ -80,9 +82,12 @@ const dns = await startDns({
   clock: systemClock,
   logger,
 });
+await dns.attach(network.nodes);
+dns.moveTo(gatewayIP);
 writeFileSync(`${dataDir}/ready.json`, JSON.stringify(await network.ready));
 process.once("SIGTERM", async () => {
   await dns.close();
+  await frontend.close();
   await network.close();
   await removeNetwork();
   process.exit(0);

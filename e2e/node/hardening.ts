@@ -140,7 +140,7 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
       const [owner] = /pid=\d+,/.exec(sockets.find((line) => line.includes(`:${api} `))!)!;
       const own = sockets.filter((line) => line.includes(owner));
       const open = own.map((line) => line.split(/\s+/)[3]!).filter((each) => !each.startsWith("127."));
-      const [dns, proxyHealth] = [53, 10256];
+      const [dns, proxyHealth] = [253, 10256];
       assert.deepEqual(
         new Set(open.map((each) => Number(each.split(":").at(-1)))),
         new Set([api, agent, peer, dns, proxyHealth]),

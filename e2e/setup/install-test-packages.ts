@@ -50,6 +50,8 @@ const endToEndPackages = {
   fish: "fish",
   "chromium-headless-shell": "chromium-headless-shell",
   "mkfs.xfs": "xfsprogs",
+  dig: "bind9-dnsutils",
+  dnsmasq: "dnsmasq-base",
   gcc: "gcc",
   "musl-gcc": "musl-tools",
   getfattr: "attr",

@@ -42,8 +42,11 @@ interface PodNode extends NodeContext {
   network: Pick<Network, "setExtraPorts"> & { ready: Promise<unknown> };
 }
 
-/** The ingress proxy listens on all of a node's addresses, including that of its DNS server. */
-const dnsPort = 53;
+/**
+ * The ingress proxy listens on all of a node's addresses, including that of its DNS server. Nodes before capability 5
+ * bind the first port, and later ones the second.
+ */
+const dnsPorts = [53, 253];
 const checks = () => import("#addons/readiness/checks.ts");
 
 export const addonParts: Partial<Record<AddonName, AddonParts>> = {
@@ -74,7 +77,7 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
         hasExternalProxy: identity.settings.serviceProxy === "none",
         onLeadership: (callback) => replica.backend.onLeadership(callback),
         isReserved: (port) =>
-          port === dnsPort ||
+          dnsPorts.includes(port) ||
           (apiOnly ? isAlwaysReserved : isReservedPort)(identity, port) ||
           isInNodePortRange(identity, port),
       }),

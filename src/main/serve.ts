@@ -124,6 +124,9 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
     return startWorker({ ...node, lifecycle: lifecycle.group("worker") }, mesh);
   }
   if (identity.role === "witness") return (await import("./roles/witness.ts")).startWitness(node, mesh);
+  const dnsFrontend = apiOnly
+    ? undefined
+    : (await import("./components/dns-frontend.ts")).startDnsFrontend(node);
   const { openDatastore } = await import("./components/datastore.ts");
   const { explainFailedOpen } = await import("./components/failed-datastore.ts");
   const { currentPki, opening } = await openDatastore(dataDir, identity, logger, apiOnly);
@@ -135,6 +138,7 @@ async function startNode(node: NodeContext, { components, port }: ServeOptions):
     apiOnly,
     apiPort: port ?? identity.ports.api,
     mesh,
+    dnsFrontend,
     replica,
     currentPki,
   }).catch(async (error: unknown) => {

@@ -47,10 +47,9 @@ export async function startTrivet(
       metadata: { namespace: "kube-system", name },
       data,
     });
-  const server = await startDns({
+  const server = startDns({
     client: api.client,
     nodeName: "n1",
-    bindAddresses: [address],
     clusterDomain: "cluster.local",
     dnsServiceIP: "10.43.0.10",
     upstreams,
@@ -59,6 +58,7 @@ export async function startTrivet(
     logger: { debug() {}, info() {}, warn() {}, error: console.error },
   });
   stack.defer(() => server.close());
+  stack.adopt(await listen(address, 53, server.handle), (listener) => listener.close());
   return whenReady(address);
 }
 

@@ -32,8 +32,8 @@ const probes: Record<string, Probe[]> = {
   "32000/tcp": [{ path: "/v2/" }],
   "8474/tcp": Object.values(serverNames).map((servername) => ({ path: "/", servername })),
   // DNS, health checks and liveness probes.
-  "53/tcp": [],
-  "53/udp": [],
+  "253/tcp": [],
+  "253/udp": [],
   "10256/tcp": [],
   "8473/udp": [],
   // VXLAN and WireGuard, which the lock-out test checks with a ping.

@@ -4,6 +4,7 @@
 export const networkConditions = {
   policies: "trivet.dev/NetworkPolicyProblem",
   services: "trivet.dev/ServiceProblem",
+  dns: "trivet.dev/DNSProblem",
   podCidr: "trivet.dev/PodCIDRProblem",
   ranges: "trivet.dev/AddressRangeProblem",
 } as const;

@@ -38,6 +38,8 @@ export const capabilities = {
   // their log, and whether they have a leader; the leader checks a removal in advance.
   /** Enforces the limits on Secrets, proxied endpoints and pods that `ops/upgrade/old-releases` checks for. */
   workloadGuards: 5,
+  /** Under an external CNI plugin, answers the DNS queries of other nodes at its node address. */
+  dnsFailover: 5,
   /** Closes the NodePorts of an internal Gateway to clients outside the cluster. */
   internalGateways: 5,
   /** Understands the kinds, fields and values that Kubernetes 1.37 added. */

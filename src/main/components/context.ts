@@ -9,6 +9,7 @@ import type { ReplicaHandle } from "#datastore/replica/types.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { Lifecycle } from "#lib/async/lifecycle.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import type { DnsFrontend } from "#network/dns/frontend.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import type { Mesh } from "#network/wireguard/mesh.ts";
 import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
@@ -34,6 +35,7 @@ export interface ControlPlaneContext extends NodeContext {
   apiPort: number;
   /** The WireGuard tunnels to the other nodes, if enabled. */
   mesh: Mesh | undefined;
+  dnsFrontend?: DnsFrontend | undefined;
   /** This node's member of the datastore, the Raft-replicated store that Trivet uses in place of etcd. */
   replica: ReplicaHandle;
   /** The certificates in use, which change on renewal and in a key rotation. */

@@ -20,7 +20,7 @@ import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { writeSandboxState } from "#cluster/state/sandbox-state.ts";
 import type { SandboxState } from "#cluster/state/sandbox-state.ts";
-import { nthAddressInCidr, wildcardAddress } from "#kube/kinds/ip-families.ts";
+import { wildcardAddress } from "#kube/kinds/ip-families.ts";
 import { limitBandwidth } from "#network/cni/bandwidth.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { type Network, startNetwork } from "#network/manager/start.ts";
@@ -51,8 +51,8 @@ import { volumeStreams } from "#storage/backup/on-demand.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
 import { type NodeCni, prepareCni } from "#network/cni/node-cni.ts";
-import { movableDns } from "#network/dns/movable.ts";
-import type { MovableDns } from "#network/dns/movable.ts";
+import type { DnsFrontend } from "#network/dns/frontend.ts";
+import { type NodeDns, startNodeDns } from "#network/dns/node-dns.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
 import { startBalancerOnDemand } from "#network/load-balancer/on-demand.ts";
 import type { Agent } from "#node/kubelet/agent.ts";
@@ -60,6 +60,7 @@ import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
 import { addonParts } from "../addons.ts";
 import type { NodeContext } from "./context.ts";
+import { startDnsFrontend } from "./dns-frontend.ts";
 
 export type KubeletKeys = Pick<IssuedKeys, "tls" | "crossCertificates" | "position">;
 
@@ -81,12 +82,12 @@ export interface NodeComponentsOptions extends NodeContext, Pick<AgentOptions, "
   isMonitoredByPeers: boolean;
   /** Tracks which other nodes are reachable. */
   machines: ReachabilityTracker;
+  /** Set if the role has started it earlier. */
+  dnsFrontend?: DnsFrontend | undefined;
   /** Runs when the host shuts down, before the pods stop. */
   beforeShutdown?: () => Promise<void>;
 }
 
-/** The index of the DNS Service's address in the Service CIDR. */
-const dnsServiceIndex = 10;
 const standardHealthzPort = 10_248;
 
 export interface NodeComponents {
@@ -95,7 +96,9 @@ export interface NodeComponents {
   renewalFailed: () => void;
 }
 
-type PodNetwork = Pick<Network, "protect" | "setExtraPorts" | "close"> & { ready: Promise<unknown> };
+type PodNetwork = Pick<Network, "nodes" | "protect" | "setExtraPorts" | "close"> & {
+  ready: Promise<unknown>;
+};
 
 interface ComponentContext extends NodeComponentsOptions {
   paths: NodePaths;
@@ -126,6 +129,12 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   const { identity, system, lifecycle, logger } = options;
   const { settings } = identity;
   const paths = nodePaths(options.dataDir);
+  const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
+  const client = createComponentClient(system.transport, system.program, metrics.proxy);
+  // Running pods need DNS, so it starts before containerd and the kubelet.
+  const frontend = options.dnsFrontend ?? startDnsFrontend(options);
+  const { dnsServiceIP } = frontend.options;
+  const dns = lifecycle.add("DNS", startClusterDns(frontend, { ...options, client, dnsServiceIP, metrics }));
   const cniOptions = { paths, layout: readHostLayout(paths.dataDir), isExternal: settings.cni === "none" };
   const cni = lifecycle.add(
     "CNI",
@@ -135,9 +144,6 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   const containerd = lifecycle.add("containerd supervisor", await startContainerRuntime(paths, logger));
   lifecycle.add("containerd's standard paths", await applyContainerdLayout(containerd, paths, logger));
   await prepareImages(containerd, paths, logger);
-  const metrics = { agent: componentMetrics(), proxy: componentMetrics(), dns: new Metrics() };
-  const client = createComponentClient(system.transport, system.program, metrics.proxy);
-  const dnsServiceIP = nthAddressInCidr(settings.serviceCidr, dnsServiceIndex);
   const node: ComponentContext = { ...options, paths, cni, containerd, client, dnsServiceIP, metrics };
 
   // Components stop in reverse order of registration. The networking components start after the kubelet, because they
@@ -149,10 +155,9 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   const { generation, phase } = options.keys.position;
   let tokenGeneration = phase === "done" ? generation : generation - 1;
   const kubelet = lifecycle.add("kubelet", await startKubelet(node, networkStarted.promise, () => tls));
-  const dns = lifecycle.add("DNS", startClusterDns(node));
   networkStarted.resolve(startPodNetwork(node, kubelet, dns));
   const network = networking.add("pod network", await networkStarted.promise);
-  if (settings.cni === "none") dns.moveTo(dnsServiceIP);
+  await dns.attach(network.nodes);
   network.ready.then(
     () => kubelet.sandboxProbe.start(),
     (error: unknown) => kubelet.sandboxProbe.reportNetworkFailure(String(error)),
@@ -291,7 +296,7 @@ function startStorage({
   return lifecycle.add("local storage", nodeStorage(paths.storage, logger, replication));
 }
 
-async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: MovableDns): Promise<PodNetwork> {
+async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: NodeDns): Promise<PodNetwork> {
   const { identity, paths, containerd, client, dnsServiceIP, metrics, logger } = node;
   const { settings } = identity;
   const { "localhost-node-ports": localhostNodePorts, mtu } = readNodeSettings(paths.dataDir);
@@ -315,6 +320,7 @@ async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: Mova
     servedPorts: [identity.ports.agent, ...(identity.role === "worker" ? [] : [identity.ports.api])],
     ownPorts: ownPortsOf(identity, paths.dataDir, kubelet),
     onPodCIDR: ({ gatewayIP }) => dns.moveTo(gatewayIP),
+    onNftablesChange: () => dns.repair(),
     onRepeatedFailure: (message) => kubelet.sandboxProbe.reportNetworkFailure(message),
     stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
     machines: node.machines,
@@ -325,15 +331,18 @@ async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: Mova
   });
 }
 
-function startClusterDns({
-  identity,
-  client,
-  dnsServiceIP,
-  metrics,
-  machines: reachability,
-  logger,
-}: ComponentContext): MovableDns {
-  return movableDns({
+function startClusterDns(
+  frontend: DnsFrontend,
+  {
+    identity,
+    client,
+    dnsServiceIP,
+    metrics,
+    machines: reachability,
+    logger,
+  }: Omit<ComponentContext, "paths" | "cni" | "containerd">,
+): NodeDns {
+  return startNodeDns(frontend, {
     client,
     metrics: metrics.dns,
     nodeName: identity.name,

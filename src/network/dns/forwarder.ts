@@ -27,7 +27,7 @@ export interface ForwarderOptions {
   /**
    * This server's own addresses. They are skipped, because a host that uses the cluster DNS lists it as a nameserver.
    */
-  ownAddresses?: readonly string[];
+  ownAddresses?: (() => readonly string[]) | undefined;
   clock: Clock;
   random: Random;
   logger: Logger;
@@ -117,7 +117,7 @@ export class Forwarder {
 
   async #forward(query: Query, servers: readonly string[], key: string): Promise<RawReply | undefined> {
     const { random, ownAddresses, meter } = this.#options;
-    const upstreams = servers.filter((each) => !ownAddresses?.includes(each));
+    const upstreams = servers.filter((each) => !ownAddresses?.().includes(each));
     const reply = await this.#pool.query(upstreams, writeQuery(query, random.integer(65_536)));
     if (reply === undefined) meter?.allFailed();
     else this.#addToCache(key, reply);

@@ -1,10 +1,12 @@
 /**
  * Publishes the kube-dns Service, through which tools find the cluster DNS. Every node runs a built-in DNS server and
- * holds the Service's IP, so pods reach it without a proxy rule. Each node publishes its own EndpointSlice. For an
+ * holds the Service's IP, so the service proxy ignores the Service. Each node publishes its own EndpointSlice. For an
  * external CNI plugin, see shared-slice.ts.
  */
 import { hasReason, ignoreReasons } from "#lib/base/errors.ts";
-import type { Client, ResourceName } from "#kube/client/types.ts";
+import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
+import type { Component } from "#lib/async/lifecycle.ts";
+import type { Client, Informer, ResourceName } from "#kube/client/types.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { endpointSlices, nodes, services } from "#kube/kinds/resources.ts";
@@ -16,6 +18,50 @@ const ports = [
   { name: "dns", port: 53, protocol: "UDP" },
   { name: "dns-tcp", port: 53, protocol: "TCP" },
 ];
+const publishRetryMs = 5_000;
+
+export interface PublisherOptions {
+  client: Client;
+  nodeName: string;
+  dnsServiceIP: string;
+  clock: Clock;
+  logger: Logger;
+}
+
+/** Keeps this node's EndpointSlice of the kube-dns Service published. */
+export function publishNodeSlice(
+  options: PublisherOptions,
+  informer: Informer,
+  ownAddress: string,
+): Component {
+  const { client, clock, logger, dnsServiceIP } = options;
+  let timer: Timer | undefined;
+  let closed = false;
+  const publish = async (): Promise<void> => {
+    try {
+      await ensureDnsService(client, dnsServiceIP);
+      await publishEndpoint(client, options.nodeName, ownAddress);
+    } catch (error) {
+      if (closed) return;
+      logger.warn("failed to publish the kube-dns Service, will retry", { error: String(error) });
+      timer?.cancel();
+      timer = clock.setTimer(publishRetryMs, () => void publish());
+    }
+  };
+  void publish();
+  const unsubscribe = informer.onChange((slice, old) => {
+    // The slice is garbage-collected when the Node is deleted, but the node registers again.
+    if (slice === undefined && isPublishedBy(options.nodeName, old!)) void publish();
+  });
+
+  return {
+    close() {
+      closed = true;
+      timer?.cancel();
+      unsubscribe();
+    },
+  };
+}
 
 /** Creates the Service if it is missing. An existing Service is left unchanged. */
 export async function ensureDnsService(client: Client, dnsServiceIP: string): Promise<void> {

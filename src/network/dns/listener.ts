@@ -14,6 +14,12 @@ export type MessageHandler = (
   client: string,
 ) => Buffer | undefined | Promise<Buffer | undefined>;
 
+export interface Listener {
+  /** Sends a datagram from the UDP socket to its own address. */
+  sendToSelf(datagram: Buffer): void;
+  close(): Promise<void>;
+}
+
 const connectionsMax = 256;
 /** A connection is not read while this many of its queries are in progress. */
 const pipelinedMax = 100;
@@ -22,11 +28,7 @@ const unsentBytesMax = 1 << 20;
 /** A server may close idle connections (RFC 7766, section 6.2.3). */
 const idleTimeoutMs = 10_000;
 
-export async function listen(
-  address: string,
-  port: number,
-  handle: MessageHandler,
-): Promise<{ close(): Promise<void> }> {
+export async function listen(address: string, port: number, handle: MessageHandler): Promise<Listener> {
   const family = address.includes(":") ? 6 : 4;
   const udp = createSocket({
     type: `udp${family}`,
@@ -63,6 +65,7 @@ export async function listen(
     throw error;
   }
   return {
+    sendToSelf: (datagram) => udp.send(datagram, port, address),
     async close() {
       closed = true;
       for (const socket of connections) socket.destroy();

@@ -6,9 +6,8 @@
  * marks its slice, and the control plane deletes these slices together when all are marked.
  */
 import { ignoreReasons } from "#lib/base/errors.ts";
-import type { Clock, Logger } from "#lib/base/ports.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
-import type { Client, Informer } from "#kube/client/types.ts";
+import type { Informer } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import {
   createUnlessPresent,
@@ -19,15 +18,11 @@ import {
   namespace,
   slices,
 } from "./kube-dns.ts";
+import type { PublisherOptions } from "./kube-dns.ts";
 
-interface SharedSliceOptions {
-  client: Client;
-  nodeName: string;
-  dnsServiceIP: string;
+interface SharedSliceOptions extends PublisherOptions {
   /** Workers may write only their own slice. */
   isWorker?: boolean;
-  clock: Clock;
-  logger: Logger;
 }
 
 const sharedName = "kube-dns";

@@ -149,11 +149,9 @@ async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {
   });
   const host = { upstreams: [upstream], aheadMs: 0 };
   const [port, metrics] = [await freePort(), new Metrics()];
-  const server = await startDns({
+  const server = startDns({
     client: createClient({ transport, userAgent: "test" }),
     nodeName: "n1",
-    bindAddresses: [loopback],
-    port,
     clusterDomain: "cluster.local",
     dnsServiceIP: "10.43.0.10",
     upstreams: async () => host.upstreams,
@@ -164,6 +162,8 @@ async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {
     metrics,
   });
   t.after(() => server.close());
+  const listener = await listen(loopback, port, server.handle);
+  t.after(() => listener.close());
   const dns = new Resolver();
   dns.setServers([`${loopback}:${port}`]);
   const addressOf = (name: string) =>

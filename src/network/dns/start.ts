@@ -1,19 +1,18 @@
 /**
  * Starts the cluster DNS server, which runs on every node in place of CoreDNS. It wires together the informers for
- * Services, EndpointSlices and Namespaces, the listeners, the forwarder, and the publisher of the kube-dns Service.
+ * Services, EndpointSlices and Namespaces, the settings and the forwarder. frontend.ts has its sockets.
  */
 import type { Metrics } from "#lib/base/metrics.ts";
-import type { Clock, Logger, Random, Timer } from "#lib/base/ports.ts";
+import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { systemRandom } from "#lib/async/system-clock.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import * as resources from "#kube/kinds/resources.ts";
-import { Lifecycle } from "#lib/async/lifecycle.ts";
+import { waitUntil } from "#lib/async/wait.ts";
 import { Forwarder, cacheForOneSecond } from "./forwarder.ts";
 import type { Upstreams } from "./forwarder.ts";
-import { ensureDnsService, isPublishedBy, publishEndpoint } from "./kube-dns.ts";
-import { listen } from "./listener.ts";
+import type { MessageHandler } from "./listener.ts";
 import { dnsMeter } from "./meter.ts";
 import { createResolver } from "./resolver.ts";
 import type { SearchPaths } from "./search-paths.ts";
@@ -27,10 +26,8 @@ import type { EndpointSlice, Router, Service, ZoneView } from "./zone.ts";
 export interface DnsOptions {
   client: Client;
   nodeName: string;
-  /** The listen addresses. The first one other than `dnsServiceIP` is published as this node's endpoint. */
-  bindAddresses: readonly string[];
-  isWorker?: boolean;
-  port?: number;
+  /** The addresses at which this server answers. It never forwards to them. */
+  ownAddresses?: () => readonly string[];
   clusterDomain: string;
   dnsServiceIP: string;
   /** The nameservers for names outside the cluster. */
@@ -45,18 +42,24 @@ export interface DnsOptions {
   metrics?: Metrics;
 }
 
-const ttlSeconds = 5;
-const publishRetryMs = 5_000;
+export interface DnsServer {
+  handle: MessageHandler;
+  slices: Informer<EndpointSlice>;
+  /** Until this resolves, queries may get SERVFAIL. Rejects if the server is closed before it has read the zone. */
+  whenSynced(): Promise<void>;
+  close(): void;
+}
 
-/** Rejects if an address cannot be bound. */
-export async function startDns(options: DnsOptions): Promise<{ close(): Promise<void> }> {
+const ttlSeconds = 5;
+
+export function startDns(options: DnsOptions): DnsServer {
   const { clock, logger, clusterDomain, dnsServiceIP } = options;
   const random = options.random ?? systemRandom;
   let settings = noSettings;
   let router: Router | undefined;
   let searchPaths: SearchPaths | undefined;
   const { view, slices, informers } = watchZone(options, () => settings);
-  const { upstreams, bindAddresses: ownAddresses } = options;
+  const { upstreams, ownAddresses } = options;
   const meter = options.metrics && dnsMeter(options.metrics);
   const forwarder = new Forwarder({
     upstreams,
@@ -94,20 +97,18 @@ export async function startDns(options: DnsOptions): Promise<{ close(): Promise<
     logger,
   });
 
-  const lifecycle = new Lifecycle(logger);
-  const stopWatches = () => [...informers, settingsWatch, searchPaths].forEach((each) => each?.stop());
-  lifecycle.add("the DNS watches", { close: stopWatches });
-  lifecycle.add("the DNS forwarder", forwarder);
-  return lifecycle.start(async () => {
-    for (const address of ownAddresses)
-      lifecycle.add(`the DNS listener on ${address}`, await listen(address, options.port ?? 53, handle));
-    const ownAddress = ownAddresses.find((candidate) => candidate !== dnsServiceIP);
-    const publisher =
-      ownAddress === undefined
-        ? (await import("./shared-slice.ts")).publishSharedSlice(options, slices)
-        : publishNodeSlice(options, slices, ownAddress);
-    lifecycle.add("the kube-dns publisher", publisher);
-  });
+  return {
+    handle,
+    slices,
+    async whenSynced() {
+      await Promise.all(informers.map((informer) => informer.whenSynced()));
+      await waitUntil(() => settingsWatch.isSettled(), { clock, timeoutMs: Infinity });
+    },
+    close() {
+      for (const each of [...informers, settingsWatch, searchPaths]) each?.stop();
+      forwarder.close();
+    },
+  };
 }
 
 /** Starts the informers from which the cluster zone is served. */
@@ -138,34 +139,4 @@ function watchZone({ client, clock, logger, avoids }: DnsOptions, settings: () =
     aliases: () => settings().aliases,
   };
   return { view, slices, informers: [services, slices, namespaces] };
-}
-
-/** Keeps this node's EndpointSlice of the kube-dns Service published. */
-function publishNodeSlice(options: DnsOptions, slices: Informer<EndpointSlice>, ownAddress: string) {
-  const { client, clock, logger, dnsServiceIP } = options;
-  let timer: Timer | undefined;
-  let closed = false;
-  const publish = async (): Promise<void> => {
-    try {
-      await ensureDnsService(client, dnsServiceIP);
-      await publishEndpoint(client, options.nodeName, ownAddress);
-    } catch (error) {
-      if (closed) return;
-      logger.warn("failed to publish the kube-dns Service, will retry", { error: String(error) });
-      timer?.cancel();
-      timer = clock.setTimer(publishRetryMs, () => void publish());
-    }
-  };
-  void publish();
-  slices.onChange((slice, old) => {
-    // The slice is garbage-collected when the Node is deleted, but the node registers again.
-    if (slice === undefined && isPublishedBy(options.nodeName, old!)) void publish();
-  });
-
-  return {
-    close() {
-      closed = true;
-      timer?.cancel();
-    },
-  };
 }

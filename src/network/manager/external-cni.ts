@@ -44,12 +44,13 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
   const context = await prepareNetwork(options, "none");
   const { nodes, ranges, routing, rangeMonitor } = context;
   const { families, localhostNodePorts } = context.node;
-  const node = { ...context.node, podDevicePrefixes };
+  const node = { ...context.node, podDevicePrefixes, hasExternalCni: true };
   const proxy = options.hasExternalProxy ? undefined : startProxy({ ...context, node });
   const storagePorts = new StoragePortGuard(context);
   function onTransaction(): void {
     proxy?.repair();
     storagePorts.repair();
+    options.onNftablesChange?.();
   }
   function onPoll(): void {
     if (routing.takeChange()) peerReconciler.trigger();
@@ -71,6 +72,7 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
   });
   return {
     ready: Promise.resolve(proxy?.ready).then(() => setRouteLocalnet(localhostNodePorts)),
+    nodes,
     // The plugin enforces NetworkPolicies.
     protect: () => storagePorts.protect(),
     // The plugin and the administrator are responsible for host firewalls.

@@ -11,7 +11,7 @@ import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
-import type { Client } from "#kube/client/types.ts";
+import type { Client, Informer } from "#kube/client/types.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import { familiesIn, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
@@ -24,6 +24,7 @@ import { compileOverlay, overlay as overlayNames, peerAddresses } from "#network
 import type { Overlay, PodBlock } from "#network/overlay/compile-overlay.ts";
 import { serviceTable } from "#network/proxy/compile-hooks.ts";
 import { policyTable } from "#network/policy/compile-policies.ts";
+import { dnsTable } from "#network/dns/compile-redirect.ts";
 import { reconcileFirewalls } from "#network/firewall/firewalls.ts";
 import { reconcileHostPorts, removeHostPorts } from "#network/cni/host-ports.ts";
 import type { OwnPorts } from "#network/proxy/host-usage.ts";
@@ -81,6 +82,8 @@ export interface NetworkOptions {
   stopSandboxes?(ids: string[]): Promise<void>;
   /** Called while a step keeps failing that `ready` depends on. */
   onRepeatedFailure?: (message: string) => void;
+  /** Called when any process has changed nftables, so that the owners of other tables can restore them. */
+  onNftablesChange?: () => void;
   /** True if an external proxy implements Services. */
   hasExternalProxy?: boolean;
   /** The tunnel device on which this node may relay packets between other nodes. */
@@ -109,6 +112,7 @@ export interface NodeNetwork {
 export interface Network {
   /** Resolves when pods can start: the bridge, overlay, Service rules and CNI configuration are in place. */
   readonly ready: Promise<NodeNetwork>;
+  readonly nodes: Informer<Node>;
   /** Call it for each new sandbox. Resolves when the NetworkPolicies that select the pod are enforced. */
   protect: PolicyController["protect"];
   /** Opens these ports in addition to `servedPorts`. Each call replaces the ports of the previous call. */
@@ -168,6 +172,7 @@ type NetworkContext = Awaited<ReturnType<typeof prepareNetwork>>;
 class NetworkManager implements Network {
   readonly #ready = Promise.withResolvers<NodeNetwork>();
   readonly ready = this.#ready.promise;
+  readonly nodes: Informer<Node>;
   readonly #context: NetworkContext;
   readonly #proxy: ServiceProxy;
   readonly #policies: PolicyController;
@@ -188,6 +193,7 @@ class NetworkManager implements Network {
   constructor(context: NetworkContext) {
     const { client, clock, logger, run, node, nodes, routing, underlayMtu } = context;
     this.#context = context;
+    this.nodes = nodes;
     this.#proxy = (context.hasExternalProxy ? startMasquerade : startProxy)(context);
     this.#policies = new PolicyController(context);
     this.#storagePorts = new StoragePortGuard(context);
@@ -223,6 +229,7 @@ class NetworkManager implements Network {
         this.#policies.repair();
         this.#storagePorts.repair();
         this.#sourceFilter.repair();
+        context.onNftablesChange?.();
       },
       onForeignChange: () => {
         this.#loops.firewall.trigger();
@@ -365,9 +372,9 @@ export async function removeNetwork(run: Runner = hostRunner): Promise<void> {
     () => reconcileFirewalls(run, undefined),
     () => removeHostPorts(run),
     async () => setRouteLocalnet(false),
-    ...[...ipFamilies.map(serviceTable), ...ipFamilies.map(policyTable)].map(
-      (table) => () => removeTable(run, table),
-    ),
+    ...[serviceTable, policyTable, dnsTable]
+      .flatMap((tableOf) => ipFamilies.map(tableOf))
+      .map((table) => () => removeTable(run, table)),
     () => removeStorageGuard(run),
     () => removeLinks(run),
     () => removeSourceFilter(run),

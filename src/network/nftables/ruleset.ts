@@ -39,6 +39,10 @@ export function emptyRuleset(table: string): Ruleset {
   return { table, collections: new Map(), chains: new Map() };
 }
 
+export function baseChain(type: "nat" | "filter", hook: string, priority: number, rules: string[]): Chain {
+  return { hook: `type ${type} hook ${hook} priority ${priority}; policy accept;`, rules };
+}
+
 /** Renders the whole table as one transaction for `nft -f`, which replaces its previous contents. */
 export function renderRuleset(ruleset: Ruleset): string {
   const { table } = ruleset;

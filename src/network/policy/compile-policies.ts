@@ -127,11 +127,17 @@ function baseRuleset(node: PolicyNode): Ruleset {
     ...(node.family === "IPv6" ? [`${neighbourDiscovery} accept`, ...linkLocalDrops] : []),
   ];
   // The host's other servers also listen at these addresses.
-  const ownServiceRules = filterByFamily(node.family, node.ownServiceIPs).map(
+  const dnsAddresses = filterByFamily(node.family, node.ownServiceIPs);
+  const ownServiceRules = dnsAddresses.map(
     (address) => `${ip} daddr ${address} meta l4proto { tcp, udp } th dport 53 accept`,
   );
-  // An external service proxy translates the DNS address to that of any node.
-  const translatedDnsRules = node.aliasTargets ? ownServiceRules.map((rule) => `ct original ${rule}`) : [];
+  // A query is translated while another node answers for this one.
+  const translatedDnsRules = dnsAddresses.flatMap((address) =>
+    ["tcp", "udp"].map(
+      (protocol) =>
+        `ct original ${ip} daddr ${address} meta l4proto ${protocol} ct original proto-dst 53 accept`,
+    ),
+  );
   const egressRules = [...translatedDnsRules, `${ip} saddr vmap @egress-pods`];
   // Egress and ingress are separate chains on one hook, so a packet must be accepted by both.
   const chain = (hook: string, priority: number, rules: string[]) => ({

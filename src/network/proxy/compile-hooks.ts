@@ -5,10 +5,12 @@
  * nat/postrouting masquerades a connection if its replies would otherwise not return through this node.
  */
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
+import { compileFailover } from "#network/dns/compile-failover.ts";
+import type { DnsFailover } from "#network/dns/compile-failover.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { dropRefusals } from "#network/nftables/drop-refusals.ts";
-import { emptyRuleset, masqueradeMark } from "#network/nftables/ruleset.ts";
+import { baseChain, emptyRuleset, masqueradeMark } from "#network/nftables/ruleset.ts";
 import type { Chain, Collection, Ruleset } from "#network/nftables/ruleset.ts";
 import type { NodeView } from "./service-port.ts";
 
@@ -26,6 +28,7 @@ export interface ProxyNode extends NodeView {
   addedRanges?: readonly string[] | undefined;
   /** The Service IPs that this node serves directly, such as that of the DNS Service. They are never translated. */
   ownServiceIPs: readonly string[];
+  dnsFailover?: DnsFailover | undefined;
   /** Also serves NodePorts on 127.0.0.1. The kernel has no equivalent for ::1. */
   localhostNodePorts?: boolean | undefined;
   /** TCP ports of this node that only pods and these nodes may connect to. */
@@ -72,7 +75,11 @@ export function emptyLookup(name: Lookup, family: IpFamily): Collection {
 export function compileHooks(node: ProxyNode): Ruleset {
   const ruleset = emptyRuleset(serviceTable(node.family));
   for (const name of lookups) ruleset.collections.set(name, emptyLookup(name, node.family));
-  const chains = { ...natChains(node), ...filterChains(node) };
+  const chains = {
+    ...natChains(node),
+    ...filterChains(node),
+    ...(node.dnsFailover && compileFailover(node.dnsFailover)),
+  };
   for (const [name, chain] of Object.entries(chains)) ruleset.chains.set(name, chain);
   for (const name of Object.values(overflowChains))
     ruleset.chains.set(name, { isCollective: true, rules: [] });
@@ -183,8 +190,4 @@ function nodePortLookup({ family, localhostNodePorts }: ProxyNode): string {
 
 function rangesOf({ serviceCidr, addedRanges = [] }: ProxyNode): string[] {
   return [serviceCidr, ...addedRanges];
-}
-
-function baseChain(type: "nat" | "filter", hook: string, priority: number, rules: string[]): Chain {
-  return { hook: `type ${type} hook ${hook} priority ${priority}; policy accept;`, rules };
 }

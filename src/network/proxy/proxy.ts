@@ -19,6 +19,8 @@ import type { IpFamily } from "#kube/kinds/ip-families.ts";
 import { closedPortsOf } from "#kube/contracts/closed-ports.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
 import type { AddedServiceCidrs } from "./added-service-cidrs.ts";
+import { watchFailover } from "#network/dns/failover-watch.ts";
+import type { FailoverWatch } from "#network/dns/failover-watch.ts";
 import { attemptAll } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { ClosedPorts } from "./closed-ports.ts";
@@ -63,6 +65,7 @@ interface ProxiedNode extends Pick<
   "name" | "clusterCidr" | "podDevicePrefixes" | "serviceCidr" | "ownServiceIPs" | "localhostNodePorts"
 > {
   nodeIPs: readonly string[];
+  hasExternalCni?: boolean;
 }
 
 export interface ServiceProxy {
@@ -100,6 +103,7 @@ class Proxier implements ServiceProxy {
   readonly #reporter: ProblemReporter;
   readonly #reconciler: Reconciler;
   readonly #unsubscribe: () => void;
+  readonly #dns: FailoverWatch;
   /** The keys of the Services that must be recompiled. */
   readonly #changed = new Set<string>();
   /** The Services that have external addresses. */
@@ -139,6 +143,7 @@ class Proxier implements ServiceProxy {
     );
     this.#avoided = reachability.avoidance.covers;
     this.#unsubscribe = reachability.onAvoidance(() => this.#reconciler.trigger());
+    this.#dns = watchFailover(options, () => this.#reconciler.trigger());
     this.#addEventHandlers();
   }
 
@@ -148,6 +153,7 @@ class Proxier implements ServiceProxy {
 
   async close(): Promise<void> {
     this.#unsubscribe();
+    this.#dns.stop();
     this.#services.stop();
     this.#slices.stop();
     await Promise.all([this.#reconciler, ...this.#servers].map((each) => each.close()));
@@ -226,7 +232,14 @@ class Proxier implements ServiceProxy {
     const { node, nodes, ranges } = this.#options;
     const zone = zoneOf(nodes.get(node.name));
     const closed = closedPorts(this.#closedPorts.on(nodes.get(node.name)), node.name, nodes, family);
-    const view = { ...nodeForFamily(node, family, ranges.current), zone, closed, avoids: this.#avoided };
+    const dnsFailover = this.#dns.planFor(family);
+    const view = {
+      ...nodeForFamily(node, family, ranges.current),
+      zone,
+      closed,
+      dnsFailover,
+      avoids: this.#avoided,
+    };
     const change = table.update(this.#changed, this.#source, view, this.#hosts.current);
     for (const each of flows) each.recordChange(change);
     for (const key of this.#changed) quarantine.release(key);

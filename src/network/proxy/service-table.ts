@@ -58,9 +58,10 @@ export class ServiceTable {
   }
 
   /**
-   * Recompiles the Services in `keys`. Only four fields of `node` may change between calls. `closed` affects no Service. If `zone` or `avoids` (the
-   * test for endpoints on unreachable nodes) changes, pass the keys of all affected Services. If `addedRanges` (the
-   * additional ServiceCIDRs) changes, pass a new `hosts` (the addresses and ports that the hosts use themselves).
+   * Recompiles the Services in `keys`. Only five fields of `node` may change between calls. `closed` and `dnsFailover`
+   * affect no Service. If `zone` or `avoids` (the test for endpoints on unreachable nodes) changes, pass the keys of
+   * all affected Services. If `addedRanges` (the additional ServiceCIDRs) changes, pass a new `hosts` (the addresses
+   * and ports that the hosts use themselves).
    */
   update(keys: Iterable<string>, source: ServiceSource, node: ProxyNode, hosts?: HostUsage): PortChange {
     this.parts.set("hooks", compileHooks(node));

@@ -23,6 +23,15 @@ const descriptions = new Map<string, Pick<Problem, "severity" | "title" | "nextS
     },
   ],
   [
+    networkConditions.dns,
+    {
+      severity: "failure",
+      title: "cannot run its DNS server",
+      nextStep:
+        "Remove the cause; the node retries automatically. Until then, its pods need another node for DNS.",
+    },
+  ],
+  [
     networkConditions.podCidr,
     {
       severity: "failure",

@@ -1,0 +1,48 @@
+/** Keeps the plan of compile-failover.ts current, for the owner of the Service table. */
+import type { Informer } from "#kube/client/types.ts";
+import { nodePredates } from "#kube/contracts/node-capability.ts";
+import { type IpFamily, filterByFamily } from "#kube/kinds/ip-families.ts";
+import { equalJson } from "#lib/base/json.ts";
+import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
+import type { Node } from "#network/state/objects.ts";
+import { planFailover, servesDns } from "./compile-failover.ts";
+import type { DnsFailover, FailoverNode } from "./compile-failover.ts";
+
+interface FailoverWatchOptions {
+  node: FailoverNode & { ownServiceIPs: readonly string[] };
+  nodes: Informer<Node>;
+  machines: ReachabilityTracker;
+}
+
+export interface FailoverWatch {
+  /** Returns undefined unless the DNS Service's address is of this family. */
+  planFor(family: IpFamily): DnsFailover | undefined;
+  stop(): void;
+}
+
+export function watchFailover(
+  { node, nodes, machines }: FailoverWatchOptions,
+  onChange: () => void,
+): FailoverWatch {
+  let plan: DnsFailover | undefined;
+  const invalidate = (): void => {
+    plan = undefined;
+    onChange();
+  };
+  const inputsOf = (each?: Node) =>
+    each && [servesDns(each), nodePredates(each, "dnsFailover"), each.spec?.podCIDR, each.status?.addresses];
+  const subscriptions = [
+    machines.onAvoidance(invalidate),
+    nodes.onChange((current, old) => {
+      if (!equalJson(inputsOf(current), inputsOf(old))) invalidate();
+    }),
+  ];
+  return {
+    planFor(family) {
+      const [serviceIP] = filterByFamily(family, node.ownServiceIPs);
+      if (serviceIP === undefined) return undefined;
+      return (plan ??= planFailover(serviceIP, node, nodes.list(), machines.avoidance.covers));
+    },
+    stop: () => subscriptions.forEach((unsubscribe) => unsubscribe()),
+  };
+}
