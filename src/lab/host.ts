@@ -234,7 +234,7 @@ export interface CommandResult {
 }
 
 export interface RunOptions {
-  input?: string;
+  input?: string | AsyncIterable<Uint8Array>;
   timeoutMs?: number;
   env?: Record<string, string>;
 }
@@ -272,7 +272,12 @@ export async function spawnOn(lab: LabState, host: HostState, service: ServiceSt
     const child = startProcess(command, args, {
       detached: true,
       stdio: ["ignore", log.fd, log.fd],
-      env: { ...hostEnvironment(), ...service.env, ...clockEnvironment(lab, service.env) },
+      env: {
+        ...hostEnvironment(),
+        TRIVET_LAB_MACHINE_ADDRESS: lab.machineAddress,
+        ...service.env,
+        ...clockEnvironment(lab, service.env),
+      },
     });
     await new Promise<void>((resolve, reject) => {
       child.once("spawn", resolve);

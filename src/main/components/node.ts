@@ -350,6 +350,7 @@ function startClusterDns(
     clusterDomain: identity.settings.clusterDomain,
     dnsServiceIP,
     upstreams: hostNameServers,
+    hostAddress: process.env["TRIVET_LAB_MACHINE_ADDRESS"] ?? identity.address,
     hostSearches: async () => (await readHostDns()).searches,
     avoids: (ip) => reachability.avoidance.covers(ip),
     clock: systemClock,

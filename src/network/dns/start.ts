@@ -30,6 +30,8 @@ export interface DnsOptions {
   ownAddresses?: () => readonly string[];
   clusterDomain: string;
   dnsServiceIP: string;
+  /** The address at which pods reach the machine that runs them. */
+  hostAddress?: string;
   /** The nameservers for names outside the cluster. */
   upstreams: Upstreams;
   /** The search domains of the host. */
@@ -86,7 +88,7 @@ export function startDns(options: DnsOptions): DnsServer {
   const settingsWatch = watchSettings(options, applySettings, (next) => (router = next));
   const handle = createResolver({
     view,
-    zone: { clusterDomain, dnsServiceIP, ttlSeconds },
+    zone: { clusterDomain, dnsServiceIP, hostAddress: options.hostAddress, ttlSeconds },
     isSynced: () => informers.every((informer) => informer.synced),
     forwarder,
     router: () => router,

@@ -5,7 +5,12 @@ import type { RecordType } from "dns-packet";
 import { resolve } from "./zone.ts";
 import type { EndpointSlice, Service, ZoneView } from "./zone.ts";
 
-const options = { clusterDomain: "cluster.local", dnsServiceIP: "10.43.0.10", ttlSeconds: 5 };
+const options = {
+  clusterDomain: "cluster.local",
+  dnsServiceIP: "10.43.0.10",
+  hostAddress: "192.0.2.11",
+  ttlSeconds: 5,
+};
 
 const services = [
   service("web", {
@@ -42,6 +47,8 @@ const view: ZoneView = {
 
 const cases: [name: string, type: RecordType, result: string][] = [
   ["web.shop.svc.cluster.local", "A", "10.43.0.100"],
+  ["Host.trivet.internal.", "A", "192.0.2.11"],
+  ["host.trivet.internal", "AAAA", "NODATA"],
   ["WEB.shop.SVC.cluster.local", "A", "10.43.0.100"],
   ["web.shop.svc.cluster.local", "AAAA", "fd00::64"],
   ["web.shop.svc.cluster.local", "MX", "NODATA"],

@@ -31,6 +31,8 @@ export interface ZoneOptions {
   /** The domain without leading or trailing dots, such as `cluster.local`. */
   clusterDomain: string;
   dnsServiceIP: string;
+  /** The address of `hostName`. */
+  hostAddress?: string | undefined;
   ttlSeconds: number;
 }
 
@@ -53,6 +55,8 @@ export const serverFailure: ZoneResult = { kind: "empty", rcode: "SERVFAIL" };
 const unknownName: ZoneResult = { kind: "unknown-name" };
 const noRecords: ZoneResult = { kind: "records", answers: [] };
 const schemaVersion = "1.1.0";
+/** The name under which pods reach the machine that runs them. */
+const hostName = "host.trivet.internal";
 
 export function resolve(question: Question, view: ZoneView, options: ZoneOptions): ZoneResult {
   const name = question.name.toLowerCase().replace(/\.$/, "");
@@ -60,7 +64,8 @@ export function resolve(question: Question, view: ZoneView, options: ZoneOptions
   if (reverse !== undefined) return resolveReverse(question, reverse, view, options);
   const overridden = resolveOverride(question, name, view, options);
   if (overridden !== undefined) return overridden;
-  const { clusterDomain } = options;
+  const { clusterDomain, hostAddress } = options;
+  if (name === hostName) return addresses(question, options, hostAddress === undefined ? [] : [hostAddress]);
   if (name === clusterDomain) return resolveApex(question, options);
   if (!name.endsWith(`.${clusterDomain}`)) return { kind: "forward" };
 
