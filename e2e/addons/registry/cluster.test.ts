@@ -40,6 +40,8 @@ test(
     }
 
     assert.match(await trivet("n2", "enable registry"), /docker push localhost:32000/);
+    const hosting = ["get", "configmap", "local-registry-hosting", "-n", "kube-public", "-o", "yaml"];
+    assert.match(await lab.kubectl.ok(hosting), /localRegistryHosting\.v1: \|\s+host: "localhost:32000"/);
     const login = JSON.parse(await trivet("n2", "registry credentials --format json")) as Record<
       "address" | "username" | "password" | "ca",
       string

@@ -39,6 +39,8 @@ export interface Addon extends Pick<AddonDeclaration, "description" | "whenDisab
   requires: readonly string[];
   /** Objects that exist while the add-on is enabled. If an object has a `status`, that is applied too. */
   objects: readonly KubeObject[];
+  /** Like `objects`, unless the administrator has created an object with the same name. */
+  defaultObjects?: readonly KubeObject[];
   /** Returns the hints that `trivet enable` prints, one per line. `apiUrl` is "https://host:port". */
   nextSteps(apiUrl: string): string[];
   /**
@@ -50,7 +52,9 @@ export interface Addon extends Pick<AddonDeclaration, "description" | "whenDisab
   start(context: AddonContext): Promise<RunningAddon>;
 }
 
-export type AddonServer = Partial<Pick<Addon, "objects" | "nextSteps" | "prepare" | "start">>;
+export type AddonServer = Partial<
+  Pick<Addon, "objects" | "defaultObjects" | "nextSteps" | "prepare" | "start">
+>;
 
 export function builtInAddon(name: AddonName, server: AddonServer = {}): Addon {
   const { nextSteps = [], requires = [], ...declaration } = builtInAddons[name];

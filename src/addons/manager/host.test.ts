@@ -347,3 +347,21 @@ test("an object that an add-on created empty is deleted with it, even if another
   await deleteObjects(client, [empty]);
   await assert.rejects(client.get(configMaps, "default", "trivet-a"), /not found/);
 });
+
+test("a default object exists while its add-on is enabled, and never replaces the administrator's", async (context) => {
+  const cluster = await start(context);
+  const defaultObjects = ["free", "taken"].map((name) => ({
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { name, namespace: "default" },
+    data: { by: "the add-on" },
+  }));
+  const taken = await cluster.client.create(configMaps, { ...defaultObjects[1]!, data: { by: "another" } });
+  const host = cluster.host({ ...recordingAddon("a", []), defaultObjects });
+  const read = (name: string) => cluster.client.get(configMaps, "default", name).catch(() => undefined);
+  await host.switch({ enable: ["a"], disable: [] });
+  await until(() => read("free"), "the default object");
+  await host.switch({ enable: [], disable: ["a"] });
+  await until(async () => !(await read("free")), "the deletion");
+  assert.deepEqual(await read("taken"), taken);
+});

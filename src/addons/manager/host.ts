@@ -211,7 +211,7 @@ export class AddonHost {
     if (!isEnabled) {
       this.#running.delete(name);
       await running?.close();
-      await deleteObjects(this.#options.client, addon.objects);
+      await deleteObjects(this.#options.client, [...addon.objects, ...(addon.defaultObjects ?? [])]);
       if (running !== undefined) this.#options.logger.info("stopped add-on", { addon: name });
     }
   }
@@ -219,6 +219,7 @@ export class AddonHost {
   async #start(addon: Addon): Promise<void> {
     const { catalogue: _catalogue, ...context } = this.#options;
     await applyObjects(context.client, addon.objects);
+    await applyObjects(context.client, addon.defaultObjects ?? [], { yields: true });
     this.#running.set(addon.name, await addon.start(context));
     context.logger.info("started add-on", { addon: addon.name });
   }

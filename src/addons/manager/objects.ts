@@ -9,11 +9,17 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { fieldManager, unlessMissing } from "./custom/dynamic-client.ts";
 import { groupVersionOf, ownershipConflictMessage, ownerLabel, titleOf } from "./custom/manifest.ts";
 
-export async function applyObjects(client: Client, objects: readonly KubeObject[]): Promise<void> {
+/** With `yields`, an object that someone else has created stays as it is. */
+export async function applyObjects(
+  client: Client,
+  objects: readonly KubeObject[],
+  { yields = false } = {},
+): Promise<void> {
   for (const { status, ...object } of objects) {
     const resource = resourceOf(object);
     const { namespace, name = "" } = object.metadata;
     const live = await unlessMissing(client.get(resource, namespace, name));
+    if (live !== undefined && yields && !isOwnedByBuiltInAddon(live)) continue;
     if (live?.metadata.labels?.[ownerLabel] !== undefined)
       throw new Error(`${titleOf(live)}: ${ownershipConflictMessage(live)}`);
     const options = { fieldManager, force: true };

@@ -1,9 +1,17 @@
 /** The server of the `registry` add-on. Its implementation is loaded on first use. See DESIGN.md. */
-import { registryPath } from "#kube/contracts/registry.ts";
+import { registryHost, registryPath } from "#kube/contracts/registry.ts";
 import type { AddonServer, ApiExtensions } from "#addons/manager/addon.ts";
 import type { RegistryContext } from "./context.ts";
 import type { Registry } from "./registry.ts";
 import { registryService } from "./service.ts";
+
+/** Tells tools such as Tilt where to push (KEP-1755). */
+const localRegistryHosting = {
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  metadata: { namespace: "kube-public", name: "local-registry-hosting" },
+  data: { "localRegistryHosting.v1": `host: "${registryHost}"\n` },
+};
 
 export function registryAddon(api: ApiExtensions, context: RegistryContext): AddonServer {
   let loaded: Promise<Registry> | undefined;
@@ -18,6 +26,7 @@ export function registryAddon(api: ApiExtensions, context: RegistryContext): Add
   });
   return {
     objects: [registryService],
+    defaultObjects: [localRegistryHosting],
     prepare: async () => (await registry()).prepare(),
     start: async () => (await registry()).start(),
   };
