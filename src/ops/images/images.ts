@@ -31,7 +31,7 @@ export function shareLocalImages(
 export async function importArchive(
   dataDir: string,
   file: string,
-  options: { name: string | undefined; title?: string; warn: (text: string) => void },
+  options: { name: string | readonly string[] | undefined; title?: string; warn: (text: string) => void },
 ): Promise<string[]> {
   if (!existsSync(file)) throw new Error(`${file} does not exist`);
   if (!statSync(file).isFile()) throw new Error(`${file} is not a file: specify a Docker or OCI archive`);

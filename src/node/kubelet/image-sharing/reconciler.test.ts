@@ -28,6 +28,7 @@ class TestNode {
   readonly names = new Map<string, { digest: string }>();
   catalogue = catalogueFromConfigMap(undefined);
   peers: Record<string, Sender> = { n2: reliable };
+  readonly blobsRead: number[] = [];
   requests: string[] = [];
   report: ImageReport = {};
   freeBytes = Infinity;
@@ -41,7 +42,10 @@ class TestNode {
       catalogue: () => this.catalogue,
       installer: {
         roots: async () => new Map(this.names),
-        install: async ({ image }) => void this.names.set(image.name, image.root),
+        install: async ({ image, blobs }, trusted) => {
+          this.blobsRead.push(blobs.filter((digest) => !trusted.has(digest)).length);
+          this.names.set(image.name, image.root);
+        },
         removeName: async (name) => void this.names.delete(name),
         discard: async () => true,
       },
@@ -108,6 +112,11 @@ describe("ImageReconciler", () => {
     assert.deepEqual(node.names.get(appName), second.root);
     assert.equal(node.files.length, 5);
     assert.equal(await node.reconciler.outdatedReason(appName), undefined);
+  });
+
+  test("installs only the changed blobs, but all of them if the same image is imported again", async () => {
+    for (const top of ["one", "two", "two"]) await node.syncWith(imageOf(["base", top]));
+    assert.deepEqual(node.blobsRead, [5, 4, 5]);
   });
 
   const faults: Record<string, Sender> = {

@@ -164,10 +164,12 @@ export class ImageReconciler {
     // Report first, so that other nodes can fetch the images that this node already has.
     await this.#report(all);
     this.#options.localImages.createDirectories();
-    const unpacked = this.#options.localImages
-      .all()
-      .flatMap(({ stage, blobs }) => (stage === "installed" ? blobs : []));
-    return { image, blobs: await fetcher.fetch(image, new Set(unpacked), signal), stage: "stored" };
+    return { image, blobs: await fetcher.fetch(image, this.#installedBlobs(), signal), stage: "stored" };
+  }
+
+  #installedBlobs(): Set<string> {
+    const records = this.#options.localImages.all();
+    return new Set(records.flatMap(({ stage, blobs }) => (stage === "installed" ? blobs : [])));
   }
 
   async #install(
@@ -191,7 +193,10 @@ export class ImageReconciler {
     const isImportedHere = image.node === this.#options.nodeName && current === root.digest;
     if (!isImportedHere) {
       this.#installing = image.id;
-      await installer.install(record).finally(() => (this.#installing = undefined));
+      // Importing the same image again is the way to repair it, and a failure may have been caused by a corrupt blob.
+      const mayBeCorrupt = current === root.digest || typeof this.#states.get(image.id) === "string";
+      const trusted = mayBeCorrupt ? new Set<string>() : this.#installedBlobs();
+      await installer.install(record, trusted).finally(() => (this.#installing = undefined));
     }
     localImages.set({ ...record, image, stage: "installed" });
     logger.info("installed shared image", { name, digest: root.digest, importedOn: image.node });

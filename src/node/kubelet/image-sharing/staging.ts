@@ -25,9 +25,11 @@ export async function stageImage(
   if (!found) throw new Error("the image is not on this node");
   const root = { ...found, size: bytesOf(source.path(found.digest)) };
   const pulled = await pulledBlobs(location.socket);
+  const localImages = new LocalImages(location.dir);
   const rejectIfPulled = async (digest: string): Promise<void> => {
     const uncompressed = pulled.get(digest);
-    if (uncompressed === undefined) return;
+    // A user has supplied every blob that is already shared.
+    if (uncompressed === undefined || localImages.blobs.has(digest)) return;
     // For a layer of a docker archive, containerd reuses the compressed blob if it already has one.
     const files = await suppliedDigests();
     if (!files.has(digest) && !files.has(uncompressed))
@@ -46,9 +48,6 @@ export async function stageImage(
     node: location.nodeName,
   });
   const image = { ...validated, atMs: Date.now() };
-  await new LocalImages(location.dir).addToInbox(
-    { image, blobs: blobs.map(({ digest }) => digest), stage: "offered" },
-    source,
-  );
+  await localImages.addToInbox({ image, blobs: blobs.map(({ digest }) => digest), stage: "offered" }, source);
   return image;
 }

@@ -17,7 +17,7 @@ export interface IndexEntry extends Descriptor {
 export interface PlatformOptions {
   /** This node's architecture. */
   architecture: string;
-  /** An archive may leave out layers that the node has. */
+  /** An archive may leave out layers that the node has. Called only for blobs that the archive lacks. */
   isOnNode: (digest: string) => boolean;
 }
 

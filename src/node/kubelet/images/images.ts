@@ -19,6 +19,7 @@ import type { LayerEntry } from "./docker-archive.ts";
 import type { Architecture } from "./elf.ts";
 import { ImageStore } from "./image-store.ts";
 import { planImport } from "./import-plan.ts";
+import type { ImportOptions } from "./import-plan.ts";
 import { awaitImageId, importTar } from "./import-tar.ts";
 import { pauseProgram } from "./pause-program.ts";
 import { sharedLibraries } from "./shared-libraries.ts";
@@ -72,11 +73,15 @@ export async function demoLayer(busybox = findBusybox()): Promise<LayerEntry[]> 
 export async function importArchive(
   socket: string,
   archive: Archive,
-  { name, warn }: { name?: string | undefined; warn?: (text: string) => void } = {},
+  { name, warn }: Pick<ImportOptions, "name"> & { warn?: (text: string) => void } = {},
 ): Promise<string[]> {
   using store = new ImageStore(socket);
   const [contents, blobs] = await Promise.all([scanArchive(archive), store.blobs()]);
-  const isOnNode = (digest: string) => blobs.has(digest);
+  let isPartial = false;
+  const isOnNode = (digest: string): boolean => {
+    isPartial ||= blobs.has(digest);
+    return blobs.has(digest);
+  };
   const { names, warnings, files } = planImport(contents, {
     name,
     architecture: hostArchitecture(),
@@ -86,6 +91,7 @@ export async function importArchive(
     bytes: appendToArchive(archive, contents, files),
     names,
     digests: contents.files.values(),
+    isPartial,
   });
   for (const warning of warnings) warn?.(warning);
   return names;

@@ -12,7 +12,7 @@ import type { IndexEntry, PlatformOptions } from "./archive-platforms.ts";
 
 export interface ImportOptions extends PlatformOptions {
   /** Replaces the names of the archive's only image. */
-  name?: string | undefined;
+  name?: string | readonly string[] | undefined;
 }
 
 export interface ImportPlan {
@@ -97,7 +97,7 @@ function planOciImport(contents: ArchiveContents, options: ImportOptions): Impor
 
 function assignNames<Entry>(
   candidates: readonly Candidate<Entry>[],
-  override: string | undefined,
+  override: ImportOptions["name"],
 ): { named: Map<string, Entry[]>; warnings: string[] } {
   const images = [...Map.groupBy(candidates, ({ identity }) => identity).values()];
   if (images.length === 0) throw new Error("the archive has no image");
@@ -105,7 +105,7 @@ function assignNames<Entry>(
     throw new Error(`--name needs an archive with one image, but this archive has ${images.length}`);
   const named = new Map<string, Entry[]>();
   for (const { entry, names } of candidates)
-    for (const name of (override === undefined ? names : [override]).flatMap(qualify))
+    for (const name of (override === undefined ? names : [override].flat()).flatMap(qualify))
       named.getOrInsert(name, []).push(entry);
   if (named.size === 0) {
     const { tag } = candidates[0]!;
@@ -121,7 +121,7 @@ function assignNames<Entry>(
       ([first]) => `skipped image ${JSON.stringify(first!.tag ?? first!.identity)}, which has no name`,
     ),
     ...[...named.keys()]
-      .filter((name) => registryOf(name) === "localhost")
+      .filter((name) => override === undefined && registryOf(name) === "localhost")
       .map(
         (name) =>
           `pods must refer to ${name} with the prefix "localhost/"; --name imports it under another name`,

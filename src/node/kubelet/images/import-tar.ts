@@ -14,12 +14,14 @@ export interface ImageTar {
   names: readonly string[];
   /** The digests of the files in the archive. */
   digests: Iterable<string>;
+  /** Whether the archive leaves out blobs that the node has. Only a complete archive makes the node verify its layers. */
+  isPartial: boolean;
 }
 
 /** Resolves once the images are intact and on disk, and new containers get them under their names. */
 export async function importTar(
   store: ImageStore,
-  { bytes, names, digests }: ImageTar,
+  { bytes, names, digests, isPartial }: ImageTar,
   signal?: AbortSignal,
 ): Promise<void> {
   const records = async () => (await store.records()).filter(({ name }) => names.includes(name));
@@ -37,7 +39,7 @@ export async function importTar(
     );
     ids.add(await awaitImageId(store.runtime, name, configs, signal));
   }
-  for (const id of ids) await makeDurable(store, id, { before, isImport: true });
+  for (const id of ids) await makeDurable(store, id, { before, isImport: !isPartial });
 }
 
 /**
