@@ -25,6 +25,7 @@ import {
 import { installedSystem } from "../install/packages/systems.ts";
 import { downloadContainerd2, ociRuntimes } from "../../scripts/test-programs/newer-runtimes.ts";
 import { downloadIngressPrograms, hasIngressPrograms } from "../../scripts/test-programs/ingress.ts";
+import { downloadImageBuilders, hasImageBuilders, tilt } from "../../scripts/test-programs/image-builders.ts";
 import { canUseConda } from "../../scripts/test-programs/conda.ts";
 import type { CondaEnvironment } from "../../scripts/test-programs/conda.ts";
 import { registryCache } from "../../scripts/test-programs/registry.ts";
@@ -95,6 +96,7 @@ async function installFromDebian(): Promise<void> {
   }
 
   if (tier === "slow") await installMissing({ "mkfs.btrfs": "btrfs-progs" });
+  if (tier === "slow" && process.getuid?.() === 0 && !hasImageBuilders()) await downloadImageBuilders();
   if (tier === "slow" && canUseConda) await downloadContainerd2();
   // Building this root file system queries the dpkg database, which test hosts do not have.
   if (process.getuid?.() === 0) await installedSystem("fedora-like");
@@ -120,6 +122,7 @@ async function installFromCondaForge(): Promise<void> {
   await install(upstreamPrograms, "upstream's Kubernetes and etcd (150 MB)");
   await install(clients, "Traefik, CoreDNS, Prometheus and Flux (160 MB)");
   if (tier === "slow") await install(ociRuntimes, "runc and crun (10 MB)");
+  if (tier === "slow") await install(tilt, "Tilt (33 MB)");
 }
 
 async function install(programs: CondaEnvironment, description: string): Promise<void> {

@@ -148,7 +148,8 @@ test("every command says what continues after Ctrl-C, unless nothing can", () =>
     /\b(list|get|status|check|config|schema|generate|history|sql|verify|addons|version|password|ca|completion|man|__complete|export-local|backups volumes)$/;
   const handlesTheSignal = /\b(upgrade|serve|test-cluster|kubectl|helm|ctr|lab (drill|hollow|exec))$/;
   const takesOneStep = /\b(add-node|certs|credentials|dashboard-proxy|lab [\w-]+)$/;
-  const isInternal = /^(upgrade-(step|move)|fetch-tool|link-commands|stop-idle-containerd)$/;
+  const isInternal =
+    /^(upgrade-(step|move)|fetch-tool|link-commands|images list-layers|stop-idle-containerd)$/;
   const silent = paths.filter((path) => interruptionOf(path) === undefined);
   const exemptions = [onlyReads, handlesTheSignal, takesOneStep, isInternal];
   assert.deepEqual(

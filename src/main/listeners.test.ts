@@ -32,6 +32,9 @@ const listeners: Record<string, { test: string } | { open: string }> = {
   "network/proxy/proxy.ts": { open: "the proxy's health, and its metrics on loopback" },
   "node/kubelet/stream/health.ts": { open: "the kubelet's health, on loopback by default" },
   "node/resource-managers/sockets.ts": { open: "Unix sockets, protected by file permissions" },
+  "ops/images/push-receiver.ts": {
+    open: "loopback, during a load; only an image with the expected ID is taken",
+  },
   "ops/service/preflight.ts": { open: "tests whether a port is free" },
   "ops/status/compose-status.ts": { open: "a Unix socket in the data directory" },
 };

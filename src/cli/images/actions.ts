@@ -1,6 +1,8 @@
 /** Implements the `trivet images` subcommands. Sharing an image copies it to all other nodes, without a registry. */
 import { formatMebibytes } from "#lib/async/progress.ts";
+import { requireServingNode } from "#ops/admin-client/node-access.ts";
 import { openArchive } from "#ops/images/archive-input.ts";
+import type { ArchiveInput } from "#ops/images/archive-input.ts";
 import {
   nodeCtr,
   exportArchive,
@@ -8,8 +10,10 @@ import {
   importArchive,
   listImages,
   removeImages,
+  requireContainerdSocket,
   shareLocalImages,
 } from "#ops/images/images.ts";
+import { listKnownLayers } from "#ops/images/known-layers.ts";
 import { approveImage, imageOverview } from "#ops/images/shared-images.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { runInForeground } from "../shared/foreground.ts";
@@ -18,25 +22,27 @@ import { describeOutcome, describeOverview } from "./format.ts";
 
 interface Flags {
   dataDir: string;
-  name?: string;
-  local?: boolean;
   format?: string;
+}
+
+export interface ImportFlags {
+  dataDir: string;
+  name?: string[];
+  local?: boolean;
+  restart?: boolean;
+  timeout: number;
 }
 
 export function imageCommands(context: CommandContext) {
   return {
-    /**
-     * Succeeds once this node has the images. Standard output lists only the imported names, so that scripts can parse
-     * it.
-     */
-    async import(file: string, { dataDir, local, name: customName }: Flags): Promise<void> {
-      const warn = (text: string) => process.stderr.write(`warning: ${text}\n`);
-      await using archive = await openArchive(dataDir, file);
-      const { path, title } = archive;
-      const names = await importArchive(dataDir, path, { name: customName, title, warn });
-      for (const name of names) context.print(`imported ${name}`);
-      for (const outcome of await shareLocalImages(dataDir, local ? [] : names, path))
-        process.stderr.write(`${describeOutcome(outcome)}\n`);
+    async import(file: string, flags: ImportFlags): Promise<void> {
+      await requireImportable(flags);
+      await using archive = await openArchive(flags.dataDir, file);
+      await importAndShare(context, archive, flags);
+    },
+
+    async listLayers({ dataDir }: Flags): Promise<void> {
+      context.print(JSON.stringify(await listKnownLayers(dataDir)));
     },
 
     async export(file: string, names: string[], { dataDir }: Flags): Promise<void> {
@@ -77,6 +83,35 @@ export function imageCommands(context: CommandContext) {
       for (const name of names) context.print(`removed ${name}`);
     },
   };
+}
+
+/** Rejects before anything is read or changed. */
+export async function requireImportable({ dataDir, restart }: ImportFlags): Promise<void> {
+  requireContainerdSocket(dataDir);
+  if (restart) await requireServingNode(dataDir);
+}
+
+/**
+ * Succeeds once this node has the images and, with `restart`, their workloads run them. Standard output lists only the
+ * imported names and the restarted workloads, so that scripts can parse it.
+ */
+export async function importAndShare(
+  context: CommandContext,
+  { path, title }: ArchiveInput,
+  { dataDir, name: customNames, local, restart, timeout }: ImportFlags,
+): Promise<void> {
+  const names = await importArchive(dataDir, path, { name: customNames, title, warn });
+  for (const name of names) context.print(`imported ${name}`);
+  for (const outcome of await shareLocalImages(dataDir, local ? [] : names, path))
+    process.stderr.write(`${describeOutcome(outcome)}\n`);
+  if (!restart) return;
+  const { restartWorkloads } = await import("#ops/images/restart.ts");
+  for (const workload of await restartWorkloads(dataDir, names, { timeoutMs: timeout * 1000, warn }))
+    context.print(`restarted ${workload}`);
+}
+
+export function warn(text: string): void {
+  process.stderr.write(`warning: ${text}\n`);
 }
 
 /** Sets the defaults through the environment, because ctr rejects `-n` after `--namespace`. */

@@ -1,7 +1,8 @@
 /** Declares the `trivet images` subcommands. */
+import { Option } from "commander";
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { dataDir, formatOption } from "../shared/flags.ts";
+import { dataDir, formatOption, timeout } from "../shared/flags.ts";
 
 export function addImageCommands(program: Command, context: CommandContext): void {
   const images = program
@@ -10,6 +11,9 @@ export function addImageCommands(program: Command, context: CommandContext): voi
   const command = (usage: string, description: string) =>
     dataDir(images.command(usage).description(description));
   const actions = async () => (await import("./actions.ts")).imageCommands(context);
+  loadArguments(
+    command("load", "load an image from Docker, Podman or Buildah, and share it with all nodes"),
+  ).action(async (name, flags) => (await import("./load.ts")).loadIntoNode(context, name, flags));
   addArchiveCommands(images, context);
   command("export <file> <names...>", "write images to an OCI archive").action(async (file, names, flags) =>
     (await actions()).export(file, names, flags),
@@ -27,16 +31,42 @@ export function addImageCommands(program: Command, context: CommandContext): voi
   command("remove <names...>", "remove images; shared images are removed from all nodes").action(
     async (names, flags) => (await actions()).remove(names, flags),
   );
+  command("setup-tilt", "enable the registry, log Docker in to it, and allow this cluster in a Tiltfile")
+    .argument("[tiltfile]", "the Tiltfile", "Tiltfile")
+    .action(async (file, flags) => (await import("./tilt.ts")).setUpTilt(context, file, flags));
+  dataDir(images.command("list-layers", { hidden: true }))
+    .description("print the layers that an archive may leave out, for `lab load`")
+    .action(async (flags) => (await actions()).listLayers(flags));
+}
+
+/** Adds the arguments that `images load` and `lab load` share. */
+export function loadArguments(command: Command): Command {
+  const from = new Option("--from <engine>", "the engine to ask (default: the one with the newest image)");
+  return restartFlags(
+    command
+      .argument("<image>", "the image's name in the engine, by which pods then refer to it")
+      .addOption(from.choices(["docker", "podman", "buildah"])),
+  );
+}
+
+function restartFlags(command: Command): Command {
+  return command
+    .option("--restart", "restart the workloads that use the image, and wait until they run it")
+    .addOption(timeout("how long to wait for restarted workloads"));
 }
 
 /** Declares the subcommands that `microk8s images` has too. */
 export function addArchiveCommands(images: Command, context: CommandContext): void {
   const actions = async () => (await import("./actions.ts")).imageCommands(context);
-  dataDir(images.command("import"))
+  restartFlags(dataDir(images.command("import")))
     .description("import images from a Docker or OCI archive and share them with all nodes")
     .argument("[file]", 'a tar, plain or compressed with gzip or zstd; "-" is standard input', "-")
     .option("--local", "import on this node only")
-    .option("--name <name>", "import the archive's only image under this name")
+    .option(
+      "--name <name>",
+      "import the archive's only image under this name; repeatable",
+      (name, earlier?: string[]) => [...(earlier ?? []), name],
+    )
     .action(async (file, flags) => (await actions()).import(file, flags));
   dataDir(images.command("export-local"))
     .description("export all or some images of this node")

@@ -1,6 +1,7 @@
 /** Declares the `trivet lab` subcommands. Their implementations are loaded on demand. */
 import { dirname } from "node:path";
 import type { Command } from "commander";
+import { loadArguments } from "../images/commands.ts";
 import type { CommandContext } from "../shared/context.ts";
 import {
   durationOption,
@@ -225,6 +226,11 @@ function addWorkloadCommands(lab: Command, context: CommandContext): void {
       process.env["PATH"] += `:${dirname(context.launcher)}`;
       process.exitCode = await (await openLab(flags)).exec(node, argv);
     });
+  loadArguments(lab.command("load"))
+    .description("load an image from Docker, Podman or Buildah into all nodes")
+    .action(async (name, flags) =>
+      (await import("../images/load.ts")).loadIntoLab(context, await openLab(flags), name, flags),
+    );
   lab
     .command("drill [node]")
     .description("power off a node (default: the leader) and measure the outage of each Service")

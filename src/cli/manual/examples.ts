@@ -134,6 +134,7 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
   disable: { "Disable the dashboard": "dashboard" },
   addons: { "List the add-ons as JSON": "--format json" },
   images: { "Make an image available on all nodes": "import web.tar", "Check its distribution": "status" },
+  "images load": { "Run the image that you have just built": "shop:dev --restart" },
   "images import": { 'Import the output of "docker save"': "web.tar" },
   registry: { "Show how to log in and push": "credentials" },
   completion: { "Print the script for bash": "bash" },

@@ -18,7 +18,7 @@ export const interruptions: Readonly<Record<string, string>> = {
   [`the cluster keeps applying the changes that it has received; ${repeat}`]:
     "enable, disable, demo, settings set, settings unset, settings adopt, voters, api-address, pod-failover, undo-history, " +
     "volumes trash, volumes adopt, volumes move, volumes compare, volumes resolve, volumes promote, backups schedule, " +
-    "images import, images share, images approve, registry gc, registry move, users revoke, token revoke, " +
+    "images load, lab load, images setup-tilt, images import, images share, images approve, registry gc, registry move, users revoke, token revoke, " +
     "microk8s enable, microk8s disable, microk8s images import",
   [`the work does not continue without this command, and may be partly done; ${repeat}`]:
     "migrate, restore, recover, undelete, rollback, backups restore, backups restore-volumes, volumes replicate, " +

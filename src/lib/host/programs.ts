@@ -385,6 +385,12 @@ export const hostPackages: readonly HostPackage[] = [
     purpose: "migration from other machines",
   },
   {
+    programs: ["docker", "podman", "buildah"],
+    debian: ["docker.io", "podman", "buildah"],
+    need: "optional",
+    purpose: "loading built images; any of the three",
+  },
+  {
     programs: ["git"],
     debian: ["git"],
     rpm: "git",

@@ -2,10 +2,11 @@
 import { randomUUID } from "node:crypto";
 import { createReadStream, statSync } from "node:fs";
 import { open, unlink, writeFile } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { requireContainerdSocket } from "./images.ts";
 
-interface ArchiveInput extends AsyncDisposable {
+export interface ArchiveInput extends AsyncDisposable {
   /** Valid only in this process, and until the input is disposed of. */
   path: string;
   /** The input's name in messages. */
@@ -19,13 +20,19 @@ export async function openArchive(dataDir: string, file: string): Promise<Archiv
     return { path: file, title: file, [Symbol.asyncDispose]: () => Promise.resolve() };
   if (isStdin && process.stdin.isTTY)
     throw new Error('specify an archive, or pipe one in: "docker save IMAGE | trivet images import -"');
-  const title = isStdin ? "standard input" : file;
-  // /tmp may be in memory. The copy is unlinked first, so that a killed command leaves nothing behind.
-  const copyPath = join(dirname(requireContainerdSocket(dataDir)), `import-${randomUUID()}`);
-  const copy = await open(copyPath, "wx", 0o600);
+  if (isStdin) return copyArchive(dataDir, "standard input", () => process.stdin);
+  return copyArchive(dataDir, file, () => createReadStream(file));
+}
+
+export async function copyArchive(
+  dataDir: string,
+  title: string,
+  read: () => AsyncIterable<Uint8Array>,
+): Promise<ArchiveInput> {
+  // /tmp may be in memory.
+  const copy = await openUnlinkedFile(dirname(requireContainerdSocket(dataDir)));
   try {
-    await unlink(copyPath);
-    await writeFile(copy, isStdin ? process.stdin : createReadStream(file));
+    await writeFile(copy, read());
     if ((await copy.stat()).size === 0)
       throw new Error(`${title} is empty: check the command that writes the archive`);
   } catch (error) {
@@ -33,4 +40,12 @@ export async function openArchive(dataDir: string, file: string): Promise<Archiv
     throw error;
   }
   return { path: `/proc/self/fd/${copy.fd}`, title, [Symbol.asyncDispose]: () => copy.close() };
+}
+
+/** Creates a file without a name, so that a killed command leaves nothing behind. */
+export async function openUnlinkedFile(directory: string): Promise<FileHandle> {
+  const path = join(directory, `import-${randomUUID()}`);
+  const file = await open(path, "wx+", 0o600);
+  await unlink(path);
+  return file;
 }

@@ -146,7 +146,7 @@ async function waitForOutcome(
       );
       if (!isCopying || waitedMs >= copyTimeoutMs) return { name, kind: "shared", spread };
     } else if (waitedMs >= copyTimeoutMs) return { name, kind: "deferred" };
-    await setTimeout(200 + waitedMs / 20);
+    await setTimeout(50 + waitedMs / 10);
   }
 }
 
