@@ -77,6 +77,7 @@ const all = [
   "soak",
   "connections",
   "install",
+  "build-to-pod",
   "replication",
 ];
 const aliases = new Map([
@@ -103,6 +104,7 @@ const needsTestHost = [
   "sizing",
   "soak",
   "install",
+  "build-to-pod",
 ];
 const { values, positionals } = parseArgs({
   allowPositionals: true,
