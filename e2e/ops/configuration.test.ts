@@ -192,7 +192,7 @@ taints: [gpu=a100:NoSchedule]
   });
 
   test("a revoked token is rejected, and a custom data directory ignores /etc/trivet/config.yaml", async () => {
-    const other = ["--data-dir", "/var/lib/other"];
+    const other = ["--data-dir", "/var/lib/other", "--no-start"];
     assert.match(
       await trivet(
         "n3",

@@ -33,12 +33,14 @@ interface Case {
 const inputs = "/var/lib/trivet/inputs";
 const backup = `${inputs}/cluster.backup`;
 const otherNode = "--data-dir /var/lib/other --api-port 26443 --peer-port 29001 --agent-port 20250";
+const secondNode = /already has a node in \/var\/lib\/trivet,/;
 let lab: TestLab;
 
 /** Each case starts from the state that the previous one has left. */
 const cases: Case[] = [
-  { line: "up --data-dir /var/lib/other", refusal: /port 16443 \(api\) is in use/ },
-  { line: `up ${otherNode} --api-address 198.51.100.1`, refusal: /not a host address in any/ },
+  { line: `up ${otherNode}`, refusal: secondNode },
+  { line: "up --data-dir /var/lib/other --no-start", refusal: /port 16443 \(api\) is in use/ },
+  { line: `up ${otherNode} --no-start --api-address 198.51.100.1`, refusal: /not a host address in any/ },
   { line: "up --load-balancer-pool 10.43.0.1-10.43.0.9", refusal: /10\.43\.0\./ },
   { line: "up --pod-failover 45s", refusal: /another "trivet up"/, prepare: () => holdLock("setup") },
   { line: "up --pod-failover 45s" },
@@ -77,7 +79,7 @@ const cases: Case[] = [
   { line: "rotate-keys --immediate --yes" },
   {
     line: `restore ${backup} --yes --data-dir /var/lib/other`,
-    refusal: /port 16443 \(api\) is in use/,
+    refusal: secondNode,
     prepare: async () => {
       await succeed(`backup ${backup}`);
       await succeed("backups now");

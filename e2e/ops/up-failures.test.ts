@@ -10,6 +10,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   truncateSync,
   writeFileSync,
@@ -25,9 +26,11 @@ const dataDir = "/var/lib/trivet-bad";
 const scratch = "/tmp/trivet-bad";
 const options = { skip: skipUnlessRoot };
 
+const trivet = (...args: string[]): Promise<Outcome> => trivetIn(dataDir, ...args);
+
 /** Runs `trivet` in the namespace, with a scratch home directory. */
-function trivet(...args: string[]): Promise<Outcome> {
-  return run("nsenter", [`--net=/run/netns/${namespace}`, launcher, ...args, "--data-dir", dataDir], {
+function trivetIn(directory: string, ...args: string[]): Promise<Outcome> {
+  return run("nsenter", [`--net=/run/netns/${namespace}`, launcher, ...args, "--data-dir", directory], {
     env: { HOME: scratch, SUDO_USER: "root" },
     timeoutMs: 40_000,
   });
@@ -184,10 +187,72 @@ test("restore --keys-only repairs the keys of a stopped node, and keeps later wr
   assert.equal(await kubectl("get", "secret", "later", "-o", "jsonpath={.data.key}"), btoa("value"));
 });
 
+test("no command starts a second node, and its reset leaves the first one alone", options, async () => {
+  const [second, copy, backup] = [`${scratch}/second`, `${scratch}/copy`, `${scratch}/keys.backup`];
+  const ports = ["--api-port=17443", "--peer-port=19002", "--agent-port=10251"];
+  const network = () =>
+    must("nsenter", [
+      `--net=/run/netns/${namespace}`,
+      "sh",
+      "-c",
+      "nft list tables; ip -brief link show type bridge",
+    ]);
+  const joinToken = (await trivet("add-node", "--format", "short")).stdout.trim();
+  const refusal =
+    /already has a node in \/var\/lib\/trivet-bad,.*"trivet lab up --name NAME".*"trivet reset /;
+  for (const args of [["up", ...ports], ["join", joinToken, ...ports], ["restore", backup], ["serve"]])
+    assertFails(await trivetIn(second, ...args), 73, refusal);
+  assert.equal(existsSync(second), false);
+
+  // The copy that an earlier test made is another node's directory, with the same keys.
+  cpSync(`${dataDir}/trivet.pid`, `${copy}/trivet.pid`);
+  assertFails(await trivetIn(copy, "start"), 73, refusal);
+  assert.equal((await trivetIn(copy, "reset", "--yes")).code, 0);
+  assert.equal((await trivet("status")).code, 0);
+  assert.ok(existsSync(`${scratch}/.kube/config`));
+
+  for (const command of ["stop", "stop-pods"]) {
+    assert.equal((await trivet(command)).code, 0);
+    assertFails(await trivetIn(second, "up"), 73, refusal);
+  }
+  const before = await network();
+  assert.match(before, /trivet/);
+  assert.equal((await trivetIn(second, "up", "--no-start")).code, 0);
+  assertFails(await trivetIn(second, "start"), 73, refusal);
+  mkdirSync(`${second}/cni/net.d`, { recursive: true });
+  assert.equal((await trivetIn(second, "reset", "--yes")).code, 0);
+  assert.equal(await network(), before);
+});
+
+test(
+  "a data directory can be moved, and reset removes what runs from its former path",
+  options,
+  async (t) => {
+    const moved = `${dataDir}-moved`;
+    t.after(() => trivetIn(moved, "reset", "--yes"));
+    renameSync(dataDir, moved);
+    for (const command of ["up", "demo"]) {
+      const { code, stderr } = await trivetIn(moved, command);
+      assert.equal(code, 0, stderr);
+    }
+    renameSync(moved, dataDir);
+    assertFails(
+      await trivet("up"),
+      73,
+      /trivet-bad-moved was moved or deleted, but its containers are still running/,
+    );
+    assert.equal((await trivetIn(moved, "reset", "--yes")).code, 0);
+    assert.doesNotMatch(await must("ps", ["-eo", "args"]), /trivet-bad-moved|httpd/);
+    const started = await trivet("up");
+    assert.equal(started.code, 0, started.stderr);
+  },
+);
+
 test("reset leaves nothing", options, async () => {
   const outcome = await trivet("reset", "--yes");
   assert.equal(outcome.code, 0, outcome.stderr);
   assert.equal(existsSync(dataDir), false);
+  assert.equal(existsSync("/var/lib/trivet.owner"), false);
   assert.ok(!readFileSync("/proc/mounts", "utf8").includes(`${dataDir}/`));
   const inside = ["netns", "exec", namespace];
   assert.equal((await must("ip", [...inside, "nft", "list", "tables"])).includes("trivet"), false);

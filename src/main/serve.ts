@@ -17,6 +17,7 @@ import {
 } from "#ops/service/process-control.ts";
 import { requireNotSuperseded } from "#ops/service/superseded.ts";
 import { defaultAddresses } from "#ops/service/host-addresses.ts";
+import { needsHost, recordOwner, requireFreeHost } from "#ops/service/host-owner.ts";
 import { isShuttingDown } from "#lib/host/processes.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
@@ -49,11 +50,19 @@ export async function serve(options: ServeOptions): Promise<void> {
       "badDataDir",
       `there is no node in ${options.dataDir}: run "trivet up" or "trivet join" first`,
     );
+  const usesHost = components === "all" && (storedIdentity === undefined || needsHost(storedIdentity));
+  if (usesHost) requireFreeHost(options.dataDir);
   ensurePrivateDirectory(options.dataDir);
   if (findNode(options.dataDir) !== undefined)
     throw new Error(`a node is already running in ${options.dataDir}: stop it with "trivet stop"`);
   const logger = createLogger("node");
   const reserve = new DiskReserve(options.dataDir, logger);
+  try {
+    if (usesHost) recordOwner(options.dataDir);
+  } catch (error) {
+    // A node must start on a full disk too. While it runs, its containerd keeps other nodes out.
+    logger.warn("failed to record this node as the host's owner", { error: String(error) });
+  }
   if (isWritableByOthers(options.dataDir))
     logger.warn(`other users can replace the node's files: run "chmod go-w ${options.dataDir}"`);
   const found =

@@ -15,6 +15,7 @@ import { parseAddressFlags, saveAddressChanges } from "#ops/setup/address-change
 import { printable } from "../shared/output.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
+import { findOtherNode, occupiesHost } from "#ops/service/host-owner.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import { hasUnit } from "#ops/service/systemd.ts";
 import { unlinkCommands } from "#release/tools/links.ts";
@@ -114,10 +115,10 @@ export async function resetCommand(
 ): Promise<void> {
   const { dataDir } = flags;
   requireRoot("reset");
-  if (!isDataDirectory(dataDir) && !hasUnit(dataDir) && !isStarted(dataDir)) {
+  if (!isDataDirectory(dataDir) && !hasUnit(dataDir) && !isStarted(dataDir) && !occupiesHost(dataDir)) {
     context.progress.line(`there is no node in ${dataDir}: nothing to do`);
     // The command links may still exist: "leave" keeps them for the next "join".
-    if (flags.yes === true) unlinkCommands(context.launcher, dataDir);
+    if (flags.yes === true && findOtherNode(dataDir) === undefined) unlinkCommands(context.launcher, dataDir);
     return;
   }
   if (flags.yes !== true)
@@ -128,7 +129,7 @@ export async function resetCommand(
     );
   if (flags.keepVolumes !== true) await lastCopyGuard(context, flags)(dataDir);
   await removeNodeFromHost(context, flags);
-  unlinkCommands(context.launcher, dataDir);
+  if (findOtherNode(dataDir) === undefined) unlinkCommands(context.launcher, dataDir);
 }
 
 /** Stops the node and removes everything that Trivet created for it on this host. */

@@ -24,6 +24,7 @@ import { followRotation } from "#ops/keys/follow.ts";
 import { keysClient } from "#ops/keys/keys-client.ts";
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { parseNewAddress } from "#ops/setup/address-change.ts";
+import { requireFreeHost } from "#ops/service/host-owner.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
 import { requireUsableRanges } from "#ops/setup/host-ranges.ts";
@@ -104,6 +105,7 @@ async function checkRestore(
   { node, summary }: RestorePlan,
   options: RestoreOptions,
 ): Promise<string[]> {
+  if (options.start) requireFreeHost(options.dataDir);
   await checkEncryptionFiles(options);
   const { settings } = summary.header;
   const current = tryReadIdentity(options.dataDir)?.settings;

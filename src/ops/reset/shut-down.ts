@@ -8,8 +8,9 @@ import { lastValidFileName } from "#node/config/settings.ts";
 import { shutdownPeriods, totalSeconds } from "#node/config/shutdown-periods.ts";
 import type { ShutdownPeriod } from "#node/config/shutdown-periods.ts";
 import { kubectlUsers, removeKubeconfig } from "#ops/admin-client/user-kubeconfig.ts";
+import { findOtherNode, occupiesHost } from "#ops/service/host-owner.ts";
 import { stopIdleContainerd } from "#ops/service/idle-containerd.ts";
-import { shutDownNode, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
+import { findNode, shutDownNode, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { removeUnits } from "#ops/service/systemd.ts";
 import type { AddonTeardown } from "./stop-pods.ts";
 
@@ -27,12 +28,16 @@ export async function removeAllButData(
   dataDir: string,
   addons: AddonTeardown,
 ): Promise<void> {
-  await context.progress.step("stopping the node", () => stopNode(dataDir, stopTimeoutMs));
+  // A copy of another node's data directory has that node's PID files and credentials.
+  const other = occupiesHost(dataDir) ? undefined : findOtherNode(dataDir);
+  const pid = findNode(dataDir)?.pid;
+  if (other === undefined || pid === undefined || pid !== findNode(other)?.pid)
+    await context.progress.step("stopping the node", () => stopNode(dataDir, stopTimeoutMs));
   await context.progress.step("removing containers, interfaces and rules", async (report) => {
     await (await import("./clean-up.ts")).cleanUp(dataDir, addons, report);
     await runBestEffort("removing systemd units", report, () => removeUnits(dataDir));
     await runBestEffort("disabling containerd.service", report, () => stopIdleContainerd(report));
-    for (const user of kubectlUsers())
+    for (const user of other === undefined ? kubectlUsers() : [])
       await runBestEffort("removing a kubeconfig", report, () => removeKubeconfig(dataDir, user));
     return "removed";
   });

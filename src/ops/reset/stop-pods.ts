@@ -6,6 +6,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { basename, join } from "node:path";
 import {
   bundlesIn,
+  containersOf,
   deleteContainer,
   findDaemon,
   findShims,
@@ -115,9 +116,10 @@ async function stopThroughCri(paths: NodePaths, isGraceful: boolean, report: Rep
 }
 
 async function killContainers(paths: NodePaths, report: Report): Promise<void> {
-  const kills = bundlesOf(paths).map((bundle) =>
-    deleteContainer(basename(bundle), killTimeoutMs).catch((error: unknown) =>
-      report(`failed to kill container ${basename(bundle)}: ${errorMessage(error)}`),
+  const ids = [...bundlesOf(paths).map((each) => basename(each)), ...containersOf(paths.containerd)];
+  const kills = [...new Set(ids)].map((id) =>
+    deleteContainer(id, killTimeoutMs).catch((error: unknown) =>
+      report(`failed to kill container ${id}: ${errorMessage(error)}`),
     ),
   );
   await Promise.all(kills);

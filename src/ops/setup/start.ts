@@ -7,6 +7,7 @@ import { checkPki } from "#cluster/pki/pki.ts";
 import { ensureOwnRelease } from "#release/release-store.ts";
 import { outdatedCniPackages } from "#ops/service/cni-checks.ts";
 import { watchForFailedStart } from "#ops/service/failed-start.ts";
+import { needsHost, requireFreeHost } from "#ops/service/host-owner.ts";
 import type { Account } from "#ops/admin-client/home-files.ts";
 import { ownAccount } from "#ops/admin-client/home-files.ts";
 import { stopIdleContainerd } from "#ops/service/idle-containerd.ts";
@@ -157,6 +158,7 @@ export async function startAndWait(
   if (!options.start) return kubeconfigPath(options.dataDir);
   const timeoutMs = options.timeout * 1000;
   const identity = readIdentity(options.dataDir);
+  if (identity !== undefined && needsHost(identity)) requireFreeHost(options.dataDir);
   // Check the PKI here, so that the user sees the error and its exit code. The node would only log them.
   if (identity !== undefined) checkPki(options.dataDir, identity.role);
   for (const error of readEnvironmentFile().errors) context.progress.line(`  warning: ignoring ${error}`);

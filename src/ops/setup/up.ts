@@ -23,6 +23,7 @@ import {
 import { rangeWarnings, requireSafeStart } from "./host-ranges.ts";
 import { ignoredFlagWarnings } from "./ignored-flags.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
+import { needsHost, requireFreeHost } from "#ops/service/host-owner.ts";
 import { requireFreePort } from "#ops/service/preflight.ts";
 import { requireNotSuperseded } from "#ops/service/superseded.ts";
 import { checkPki } from "#cluster/pki/pki.ts";
@@ -95,6 +96,7 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
   requireNoDatastore(dataDir);
   const bootstrap = planBootstrap(input, run, joinToken);
   const { node, role, endpoints } = bootstrap;
+  if (run.start && role !== "witness") requireFreeHost(dataDir);
   const isJoining = endpoints.length > 0;
   const plan = planSetup(input, run, { role, isJoining });
   for (const check of plan.fileChecks) await check();
@@ -133,6 +135,7 @@ async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> 
 
 async function updateNode(run: Run, identity: NodeIdentity): Promise<SetupOutcome> {
   const { context, dataDir, input } = run;
+  if (run.start && needsHost(identity)) requireFreeHost(dataDir);
   const datastore = "datastore" in input.flags ? declaredDatastore(input.all) : undefined;
   for (const line of ignoredFlagWarnings(identity, input.flags, datastore)) run.warn(line);
   const plan = planSetup(input, run, { role: identity.role, isJoining: false });

@@ -2,9 +2,10 @@
  * Finds and stops the containerd daemon and shims of a node. Processes are identified by their command lines, which
  * works even if the PID file or the data directory has been removed.
  */
-import { readdirSync, statSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { basename, dirname, isAbsolute, join } from "node:path";
+import { readIfExists } from "#lib/host/files.ts";
 import { canonicalPath, findExecutable } from "#lib/host/paths.ts";
 import {
   waitForProcessExit,
@@ -72,6 +73,14 @@ export function findShims(socket: string): number[] {
  */
 export function bundlesIn(dir: string, area: "state" | "root"): string {
   return join(dir, area, "io.containerd.runtime.v2.task", "k8s.io");
+}
+
+/** Lists the containers that runc runs for the containerd in `dir`, even if that has been moved or deleted. */
+export function containersOf(dir: string): string[] {
+  const bundles = bundlesIn(dir, "state");
+  return (existsSync(runcRoot) ? readdirSync(runcRoot) : []).filter((id) =>
+    readIfExists(join(runcRoot, id, "state.json"))?.includes(JSON.stringify(`bundle=${join(bundles, id)}`)),
+  );
 }
 
 export function isAlive(pid: number): boolean {

@@ -201,7 +201,10 @@ class Supervisor implements Containerd {
     if (sandboxStateDir === undefined) return;
     const parent = join(dir, "state", "io.containerd.grpc.v1.cri");
     for (const path of [parent, sandboxStateDir]) await mkdir(path, { recursive: true, mode: 0o711 });
-    await symlink(sandboxStateDir, join(parent, "sandboxes")).catch(ignoreErrorCodes("EEXIST"));
+    const linkPath = join(parent, "sandboxes");
+    // After the data directory has moved, the link leads to the directory of its former path.
+    if (!existsSync(linkPath)) await rm(linkPath, { force: true });
+    await symlink(sandboxStateDir, linkPath).catch(ignoreErrorCodes("EEXIST"));
   }
 
   async #launch(): Promise<void> {
