@@ -42,9 +42,10 @@ rm -f /etc/hosts /etc/resolv.conf
 echo "$hosts" > /etc/hosts
 : > /etc/resolv.conf
 rm -rf /etc/trivet /etc/default/trivet /etc/containerd /etc/cni/* /etc/systemd/system/trivet*
+rm -f /etc/trivet-group /etc/sudoers.d/zz-trivet
 # Protect /usr/local too: a test that clears its environment loses TRIVET_COMMANDS_PREFIX.
 for name in bin lib share; do make_private /usr/local/$name; done
-unset KUBECONFIG TRIVET_DATA_DIR TRIVET_LAB_SHARED_HOME
+unset KUBECONFIG TRIVET_DATA_DIR TRIVET_LAB_SHARED_ETC TRIVET_LAB_SHARED_HOME
 export HOME=/var/lib/home
 mkdir "$HOME"
 

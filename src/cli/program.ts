@@ -5,6 +5,7 @@ import { addBackupCommands } from "./backups/commands.ts";
 import { addClusterCommands } from "./cluster/commands.ts";
 import type { CommandContext } from "./shared/context.ts";
 import { addEncryptionCommands } from "./encryption/commands.ts";
+import { addGroupCommands } from "./group/commands.ts";
 import { addHistoryCommands } from "./history/commands.ts";
 import { addImageCommands } from "./images/commands.ts";
 import { addLabCommands } from "./lab/commands.ts";
@@ -37,6 +38,7 @@ export function createProgram(context: CommandContext): Command {
   addClusterCommands(program, context);
   addSettingsCommands(program, context);
   addUserCommands(program, context);
+  addGroupCommands(program, context);
   addHistoryCommands(program, context);
   addEncryptionCommands(program, context);
   addUpgradeCommands(program, context);
@@ -86,6 +88,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "restart",
     "reset",
     "serve",
+    "group",
     "certs",
     "inspect",
     "update-programs",

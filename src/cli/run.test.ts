@@ -114,7 +114,7 @@ function runAction(body: string, flags: string[] = [], stdout: number | "pipe" =
     const { runProgram } = await import(${JSON.stringify(import.meta.resolve("./run.ts"))});
     const program = createProgram({});
     program.commands.find((each) => each.name() === "enable").action(async () => { ${body} });
-    await runProgram(program, ${JSON.stringify(["enable", "metrics", ...flags])});`;
+    await runProgram(program, ${JSON.stringify(["enable", "metrics", "--data-dir=/nonexistent", ...flags])});`;
   const args = ["--no-warnings", "--input-type=module", "--eval", script];
   return spawnSync(process.execPath, args, { encoding: "utf8", stdio: ["ignore", stdout, "pipe"] });
 }
@@ -147,7 +147,7 @@ test("every command says what continues after Ctrl-C, unless nothing can", () =>
   const onlyReads =
     /\b(list|get|status|check|config|schema|generate|history|sql|verify|addons|version|password|ca|completion|man|__complete|export-local|backups volumes)$/;
   const handlesTheSignal = /\b(upgrade|serve|test-cluster|kubectl|helm|ctr|lab (drill|hollow|exec))$/;
-  const takesOneStep = /\b(add-node|certs|credentials|dashboard-proxy|lab [\w-]+)$/;
+  const takesOneStep = /\b(add-node|certs|group \w+|credentials|dashboard-proxy|lab [\w-]+)$/;
   const isInternal =
     /^(upgrade-(step|move)|fetch-tool|link-commands|images list-layers|stop-idle-containerd)$/;
   const silent = paths.filter((path) => interruptionOf(path) === undefined);

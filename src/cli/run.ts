@@ -4,6 +4,13 @@ import { hasCode, toError } from "#lib/base/errors.ts";
 import { describeFailure } from "./shared/failures.ts";
 import { interruptionOf } from "./shared/interruptions.ts";
 
+/**
+ * The commands that a member of the `trivet` group runs without sudo. Members can become root, but stopping or deleting
+ * a node should still take a deliberate `sudo`.
+ */
+const memberCommands =
+  /^(status|check|certs|config|enable|disable|addons|history|images .+|settings (list|get)|(registry|volumes) list)$/;
+
 export function rootCommand(): Command {
   return new Command("trivet")
     .description("A lean Kubernetes with automatic high availability")
@@ -32,8 +39,10 @@ export async function runProgram(program: Command, args: string[]): Promise<void
   });
   // An operation must not stop halfway because its progress cannot be shown.
   process.stderr.on("error", () => undefined);
-  program.hook("preAction", (_, command) => {
+  program.hook("preAction", async (_, command) => {
     path = pathOf(command);
+    if (process.getuid?.() !== 0 && memberCommands.test(path))
+      await (await import("./group/member.ts")).repeatAsRoot(command.opts(), args);
     // The stack of a node's crash belongs in its log.
     if (path !== "serve") process.on("uncaughtException", exitWith);
     const message = interruptionOf(path);

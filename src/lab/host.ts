@@ -222,6 +222,7 @@ function hostEnvironment(): NodeJS.ProcessEnv {
     ...Object.fromEntries(kept),
     // Install commands elsewhere, because /usr/local is shared with the machine.
     TRIVET_COMMANDS_PREFIX: "/var/lib/trivet-lab-local",
+    TRIVET_LAB_SHARED_ETC: "1",
     ...(isHomeShared && { TRIVET_LAB_SHARED_HOME: home }),
   };
 }

@@ -65,6 +65,12 @@ test("the .deb", { skip: skipUnlessRoot }, async (t) => {
     assert.match(output, /The demo is available at.*collection of containers/s);
   });
 
+  await t.test("lets a member of the group work without sudo", async () => {
+    const session = `runuser -u dev -- env -C / TRIVET_DATA_DIR='/var/lib/my node' sh -ec`;
+    await sh("useradd --create-home --home-dir /var/lib/dev --groups trivet dev");
+    assert.match(await sh(`${session} 'trivet status; trivet kubectl get nodes'`), /is ready[^]*n1 +Ready/);
+  });
+
   const foreignDataDir = "/var/lib/trivet";
   await t.test("removal stops the pods, and keeps data and configuration", async () => {
     await sh(
@@ -76,7 +82,9 @@ test("the .deb", { skip: skipUnlessRoot }, async (t) => {
 
   await t.test("a purge removes everything except a node that the package did not create", async () => {
     await sh("dpkg --purge trivet");
-    assert.equal(await sh("find /var/lib/changes -type f,l"), "");
+    // The group and its member remain.
+    const accounts = "-regex '.*/etc/\\(group\\|passwd\\|g?shadow\\|sub[ug]id\\|.pwd.lock\\)-?'";
+    assert.equal(await sh(`find /var/lib/changes -type f,l ! ${accounts}`), "");
     assert.equal(await sh("find /var/lib -maxdepth 1 -name 'my node' -o -name 'trivet*'"), foreignDataDir);
     await sh(`ls ${foreignDataDir}/replica`);
   });

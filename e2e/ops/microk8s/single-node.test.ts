@@ -92,6 +92,40 @@ configs:
     await waitFor("the web server to return", isServing);
   });
 
+  test("the trivet group has access only while it is enabled, and only its members do", async (t) => {
+    const root = (script: string) =>
+      lab.mustRun("n1", ["env", "-i", "PATH=/usr/local/bin:/usr/sbin:/usr/bin", "sh", "-ec", script]);
+    const as = (user: string, script: string) => root(`cd /; runuser -u ${user} -- sh -ec '${script}'`);
+    const assertDenied = async (user: string, advice: RegExp) => {
+      for (const command of ["status", "config", "kubectl get nodes"])
+        await assert.rejects(as(user, `trivet ${command}`), advice);
+      await assert.rejects(as(user, "sudo -n /etc/trivet-group config"), /password is required/);
+    };
+    t.after(() => root("trivet group disable"));
+    // Another group of this name must not gain access when an existing node is started or reconfigured.
+    await root(
+      `groupadd -f trivet; useradd -md /var/lib/ann -G trivet ann; useradd -md /var/lib/bob bob; trivet up`,
+    );
+    await assertDenied("ann", /run "sudo trivet group enable" and log in again/);
+
+    assert.match(await root("trivet group enable"), /root access.*The members are ann\./);
+    await assertDenied("bob", /run "sudo usermod -aG trivet \$USER" and log in again/);
+    assert.match(
+      await as("ann", "trivet status; trivet kubectl get nodes; trivet helm list"),
+      /is ready[^]*n1 +Ready/,
+    );
+    await as("ann", "trivet enable metrics; trivet disable metrics");
+    assert.match(
+      await as(
+        "ann",
+        "trivet images export-local - trivet.local/demo:0.1 | trivet images import --name mine:1 -",
+      ),
+      /imported \S*mine:1/,
+    );
+    assert.equal(await root("stat -c %U:%a /var/lib/ann/.kube/trivet-group.config"), "ann:600\n");
+    await assert.rejects(as("ann", "trivet reset --yes"), /needs root/);
+  });
+
   test("a role reconciles add-ons with the YAML status, and an action waits for their workloads", async () => {
     const subnet = host.address.replace(/\d+$/, "");
     const wanted: Record<string, string> = {

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import type { NewNode } from "#cluster/membership/join.ts";
 import type { BackupSummary } from "#cluster/recovery/backup.ts";
 import { describeInterruptedRotation } from "#cluster/rotation/records.ts";
+import { identityPath } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import type { BackupInput, PassphraseFlags } from "#ops/backup/backup-file.ts";
 import { fileInput, verifyBackupInput } from "#ops/backup/backup-file.ts";
@@ -24,6 +25,7 @@ import { requireLinux, requireRoot } from "#ops/service/preflight.ts";
 import { isStarted } from "#ops/service/process-control.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { findManifest } from "#storage/backup/manifest-files.ts";
+import { enableForNewNode } from "../group/actions.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { parseRevisionOrTime, settingsFromFlags } from "../shared/flags.ts";
 import { printable } from "../shared/output.ts";
@@ -100,7 +102,9 @@ async function restoreCommand(
   }
   requireRoot("restore");
   if (existing !== undefined && !flags.yes) throw new Error([...text, 'confirm with "--yes"'].join("\n  "));
+  const isNew = !existsSync(identityPath(flags.dataDir));
   await restoreCluster(context, plan, flags);
+  if (isNew && flags.start) await enableForNewNode(context);
   const volumes = await describeVolumeVerification(flags.dataDir);
   const steps = flags.newKeys ? stepsAfterNewKeys : describeNextSteps(summary, node, flags.takeOver === true);
   context.print(printable([...steps, ...volumes]));

@@ -18,6 +18,7 @@ import { runBestEffort } from "#lib/async/progress.ts";
 import { findOtherNode, occupiesHost } from "#ops/service/host-owner.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import { hasUnit } from "#ops/service/systemd.ts";
+import { disableGroup } from "#release/tools/group.ts";
 import { unlinkCommands } from "#release/tools/links.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { removeAllButData, shutDownGracefully } from "#ops/reset/shut-down.ts";
@@ -129,7 +130,9 @@ export async function resetCommand(
     );
   if (flags.keepVolumes !== true) await lastCopyGuard(context, flags)(dataDir);
   await removeNodeFromHost(context, flags);
-  if (findOtherNode(dataDir) === undefined) unlinkCommands(context.launcher, dataDir);
+  if (findOtherNode(dataDir) !== undefined) return;
+  disableGroup();
+  unlinkCommands(context.launcher, dataDir);
 }
 
 /** Stops the node and removes everything that Trivet created for it on this host. */

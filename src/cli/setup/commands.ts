@@ -47,7 +47,7 @@ export function addSetupCommands(program: Command, context: CommandContext): voi
     .addOption(timeout())
     .action(async (flags) => (await import("./demo.ts")).demoCommand(context, flags));
 
-  const config = dataDir(program.command("config"))
+  const config = dataDir(program.command("config").alias("kubeconfig"))
     .description("print the administrator's kubeconfig, or check config.yaml")
     .option(...loopbackFlag)
     .action(async (flags) => (await import("../tools/kubectl.ts")).configCommand(context, flags));

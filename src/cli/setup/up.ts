@@ -6,6 +6,7 @@ import { readSettingsInput } from "#ops/setup/settings-input.ts";
 import { joinNode, setUpNode } from "#ops/setup/up.ts";
 import type { SetupOutcome, SetupRequest } from "#ops/setup/up.ts";
 import { customAddons } from "#addons/installer/setting-group.ts";
+import { enableForNewNode } from "../group/actions.ts";
 import type { CommandContext } from "../shared/context.ts";
 import type { RoleFlags } from "../shared/flags.ts";
 import { roleOf, settingsFromFlags } from "../shared/flags.ts";
@@ -23,7 +24,7 @@ export async function upCommand(context: CommandContext, flags: SetupFlags): Pro
   requireLinux();
   if (!flags.dryRun) requireRoot("up");
   const request = buildRequest(context, flags);
-  const outcome = await setUpNode(request);
+  const outcome = await withGroup(context, flags, () => setUpNode(request));
   if (request.start && (outcome.kind === "up" || outcome.kind === "done"))
     await verifyAddons(context, request);
   printOutcome(context, flags.dataDir, outcome);
@@ -33,7 +34,20 @@ export async function joinCommand(context: CommandContext, target: string, flags
   requireLinux();
   requireRoot("join");
   const withRole = { ...flags, ...((flags.worker || flags.witness) && { role: roleOf(flags) }) };
-  printOutcome(context, flags.dataDir, await joinNode(buildRequest(context, withRole), target));
+  const outcome = await withGroup(context, flags, () => joinNode(buildRequest(context, withRole), target));
+  printOutcome(context, flags.dataDir, outcome);
+}
+
+/** A node whose first start was interrupted is still new. */
+async function withGroup(
+  context: CommandContext,
+  { dataDir, dryRun, start }: SetupFlags,
+  setUp: () => Promise<SetupOutcome>,
+): Promise<SetupOutcome> {
+  const isNew = start && !dryRun && readIdentity(dataDir)?.state !== "ready";
+  const outcome = await setUp();
+  if (isNew && readIdentity(dataDir)?.role !== "witness") await enableForNewNode(context);
+  return outcome;
 }
 
 function buildRequest(context: CommandContext, flags: SetupFlags): SetupRequest {

@@ -25,12 +25,24 @@ export async function toolCommand(context: CommandContext, tool: Tool, args: str
   const needsKubeconfig =
     !offlineSubcommands[tool].test(args[0] ?? "help") &&
     !args.some((each) => /^(-h|--help|--kubeconfig|--server|--dry-run=client)(=|$)/.test(each));
+  if (process.getuid?.() !== 0 && !process.env["KUBECONFIG"]) await useMemberKubeconfig(needsKubeconfig);
   if (needsKubeconfig && findKubeconfig() === undefined) await requireKubeconfig(toolDataDir());
   const program = await provideTool(context, tool);
   using fallback =
     needsKubeconfig && !args.some(selectsServer) ? await fallbackFor(findKubeconfig()) : undefined;
   const env = { ...toolEnvironment(), ...(fallback && { KUBECONFIG: fallback.kubeconfig }) };
   process.exitCode = await runInForeground(program, args, env);
+}
+
+/** A user outside the `trivet` group, or on a worker, may still have a kubeconfig of their own. */
+async function useMemberKubeconfig(isNeeded: boolean): Promise<void> {
+  const { isDenied, memberKubeconfig } = await import("../group/member.ts");
+  try {
+    if (isDenied(toolDataDir()))
+      process.env["KUBECONFIG"] = await memberKubeconfig(toolDataDir(), readIfAllowed);
+  } catch (error) {
+    if (isNeeded && findKubeconfig() === undefined) throw error;
+  }
 }
 
 function selectsServer(word: string, index: number): boolean {
@@ -73,7 +85,9 @@ function findKubeconfig(): string | undefined {
   if (readIfAllowed(original) !== undefined) return original;
   // A mistyped data directory must not select another cluster.
   if (toolDataDir() !== defaultDataDir && !existsSync(toolDataDir())) return undefined;
-  const copies = ["config", "trivet.config"].map((name) => join(homedir(), ".kube", name));
+  const copies = ["config", "trivet.config", "trivet-group.config"].map((name) =>
+    join(homedir(), ".kube", name),
+  );
   // Check the context name, because kubectl drops the header comment when it rewrites the file.
   const hasTrivetContext = (path: string) => /^current-context: .*\btrivet$/m.test(readIfAllowed(path) ?? "");
   return process.env["KUBECONFIG"] || copies.find(hasTrivetContext);

@@ -179,7 +179,7 @@ export const hostPackages: readonly HostPackage[] = [
     rpm: "shadow-utils",
     oldest: "4.8",
     need: "base",
-    purpose: "the microk8s group",
+    purpose: "the trivet and microk8s groups",
   },
   {
     programs: ["wg"],
@@ -374,7 +374,7 @@ export const hostPackages: readonly HostPackage[] = [
     rpm: "sudo",
     oldest: "1.9",
     need: "optional",
-    purpose: "the microk8s group; sudo-rs also works",
+    purpose: "the trivet and microk8s groups; sudo-rs also works",
   },
   {
     programs: ["ssh"],

@@ -10,6 +10,7 @@ import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import { parseJson } from "#lib/base/validate.ts";
 import { completionFiles, kubectlWrapper, manFile, trivetWrapper } from "./command-files.ts";
 import type { CommandFile, CommandHelp } from "./command-files.ts";
+import { disableGroup, isGroupEnabled, writeGroupScript } from "./group.ts";
 import {
   commandsPrefix,
   findInstalled,
@@ -28,6 +29,7 @@ const linksSchema = v.object({
 });
 
 export async function linkCommands(launcher: string, help: CommandHelp, dataDir?: string): Promise<void> {
+  if (isGroupEnabled()) writeGroupScript(launcher);
   const links = readLinks();
   links.directories.push(...createDirectories(toolsDirectory()));
   if (dataDir !== undefined) links.dataDirs = [...new Set([...links.dataDirs, canonicalPath(dataDir)])];
@@ -60,6 +62,7 @@ export function unlinkCommands(launcher: string, dataDir?: string): void {
   }
   for (const { path } of allFiles(launcher)) removeOwn(path);
   removeMicrok8sCommand();
+  disableGroup();
   rmSync(toolsDirectory(), { recursive: true, force: true });
   for (const directory of directories.toReversed())
     if (existsSync(directory) && readdirSync(directory).length === 0) rmdirSync(directory);

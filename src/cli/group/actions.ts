@@ -1,0 +1,54 @@
+/** Implements `trivet group`, and enables the group for a new node. */
+import { runBestEffort } from "#lib/async/progress.ts";
+import { executeSync } from "#lib/host/subprocess.ts";
+import { requireRoot } from "#ops/service/preflight.ts";
+import {
+  disableGroup,
+  enableGroup,
+  groupObstacle,
+  isGroupEnabled,
+  trivetGroup,
+} from "#release/tools/group.ts";
+import type { CommandContext } from "../shared/context.ts";
+import { printable } from "../shared/output.ts";
+
+export function enableCommand(context: CommandContext): void {
+  requireRoot("group enable");
+  enableGroup(context.launcher);
+  context.print(describeAccess());
+}
+
+export function disableCommand(context: CommandContext): void {
+  requireRoot("group disable");
+  disableGroup();
+  context.print(
+    `The group ${trivetGroup} has no access. Its members' kubeconfigs stay valid until "trivet rotate-keys".`,
+  );
+}
+
+/** Never call this for an existing node: its host may have a group of this name for another reason. */
+export async function enableForNewNode({ launcher, progress }: CommandContext): Promise<void> {
+  const report = (line: string): void => progress.line(`  ${line}`);
+  await runBestEffort(`enabling the group ${trivetGroup}`, report, () => {
+    if (isGroupEnabled() || groupObstacle() !== undefined) return;
+    if (lookUp("passwd") !== undefined)
+      return report(
+        `note: the group ${trivetGroup} may belong to the user ${trivetGroup}, so it gets root access only after "trivet group enable"`,
+      );
+    const isExisting = lookUp("group") !== undefined;
+    enableGroup(launcher);
+    if (isExisting) report(`note: ${describeAccess()} To withdraw the access, run "trivet group disable".`);
+  });
+}
+
+function describeAccess(): string {
+  const members = lookUp("group")?.split(":")[3]?.trim().replaceAll(",", ", ");
+  const detail = members
+    ? `The members are ${members}.`
+    : `Add one with "sudo usermod -aG ${trivetGroup} USER".`;
+  return printable([`Members of the group ${trivetGroup} have root access through Trivet. ${detail}`]);
+}
+
+function lookUp(database: "passwd" | "group"): string | undefined {
+  return executeSync("getent", [database, trivetGroup]).stdout || undefined;
+}
