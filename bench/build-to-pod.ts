@@ -1,6 +1,7 @@
 /**
  * Measures the time from the end of a build until a restarted pod serves the changed file, with `images load --restart`
- * and with an archive of all layers. `--bytes` is the size of the unchanged base layer. Needs root and a test host.
+ * and with an archive of all layers. `--bytes` is the size of the unchanged base layer. The times include the half
+ * second for which `--restart` watches the ready pod. Needs root and a test host.
  */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
@@ -71,7 +72,7 @@ if (values.lab) {
   await measure("`lab load`, three nodes", kubectl, "docker", (...args) => trivet("lab", "load", ...args));
 }
 printTable(
-  `From the end of a build to a ready pod, on ${Math.round(baseBytes / 2 ** 20)} MiB of unchanged layers (target: 3 s)`,
+  `From the end of a build until its pod has been ready for 0.5 s, on ${Math.round(baseBytes / 2 ** 20)} MiB of unchanged layers (target: 3 s)`,
   ["command", "engine", `median of ${rounds}`, "slowest"],
   rows,
 );

@@ -1,5 +1,5 @@
 /** Restarts the workloads that use an image after its import, and waits until they run it. */
-import { waitUntil } from "#lib/async/wait.ts";
+import { sleep } from "#lib/async/wait.ts";
 import type { Client } from "#kube/client/types.ts";
 import { daemonSets, deployments, pods, statefulSets } from "#kube/kinds/resources.ts";
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
@@ -13,6 +13,9 @@ export interface RestartOptions {
   warn: (text: string) => void;
 }
 
+/** A container without a readiness probe is ready for a moment, even if it exits immediately. */
+const stableMs = 500;
+const pollIntervalMs = 125;
 const resourceOf = { deployment: deployments, statefulset: statefulSets, daemonset: daemonSets };
 
 /** `names` are fully qualified. Returns the titles of the restarted workloads. */
@@ -61,19 +64,36 @@ async function restartAndWait(
     await client.patch<Workload["object"]>(resourceOf[workload.kind], namespace, name, "merge", patch);
     restarted.push(title);
   }
-  let progress = { kind: "done" } as Progress;
-  const isSettled = async (): Promise<boolean> => {
+  async function observe(): Promise<Progress> {
     const workloads = (await listWorkloads(client, names)).filter((each) =>
       restarted.includes(titleOf(each)),
     );
     const { items } = await client.list(pods);
-    progress = progressOf(workloads, items, { names, ids: await imageIds() }, restartedAt);
-    return progress.kind !== "waiting";
-  };
-  await waitUntil(isSettled, { timeoutMs, intervalMs: { initialMs: 50, maxMs: 200 } });
-  if (progress.kind === "done") return restarted;
-  const timeout = progress.kind === "waiting" ? `after ${timeoutMs / 1000} s, ` : "";
-  throw new Error(`the image is imported, but ${timeout}${progress.reason}`);
+    return progressOf(workloads, items, { names, ids: await imageIds() }, restartedAt);
+  }
+  await waitForRollout(observe, timeoutMs, restarted.length > 0 ? stableMs : 0);
+  return restarted;
+}
+
+/** Resolves once every observation has been "done" for `holdMs`. */
+export async function waitForRollout(
+  observe: () => Promise<Progress>,
+  timeoutMs: number,
+  holdMs: number,
+): Promise<void> {
+  const deadlineMs = performance.now() + timeoutMs;
+  let doneSinceMs: number | undefined;
+  for (;;) {
+    const startedMs = performance.now();
+    const progress = await observe();
+    if (progress.kind === "done") {
+      if (startedMs - (doneSinceMs ??= startedMs) >= holdMs) return;
+    } else if (progress.kind === "failed" || startedMs >= deadlineMs) {
+      const timeout = progress.kind === "waiting" ? `after ${timeoutMs / 1000} s, ` : "";
+      throw new Error(`the image is imported, but ${timeout}${progress.reason}`);
+    } else doneSinceMs = undefined;
+    await sleep(pollIntervalMs);
+  }
 }
 
 async function listWorkloads(client: Client, names: readonly string[]): Promise<Workload[]> {
