@@ -37,6 +37,9 @@ const listeners: Record<string, { test: string } | { open: string }> = {
   },
   "ops/service/preflight.ts": { open: "tests whether a port is free" },
   "ops/status/compose-status.ts": { open: "a Unix socket in the data directory" },
+  "test-cluster/envtest/etcd-main.ts": {
+    open: "loopback and without credentials, like the etcd that envtest starts",
+  },
 };
 
 test("every listener is declared", () => {
