@@ -4,8 +4,8 @@
  */
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { snapshotClasses, snapshotContents } from "./snapshot-api.ts";
-import { crdOf, object, stringField } from "./crds.ts";
-import type { Shape } from "./crds.ts";
+import { crdOf, object, stringField } from "#kube/kinds/apiextensions/own-crds.ts";
+import type { Shape } from "#kube/kinds/apiextensions/own-crds.ts";
 
 /** The API server requires this annotation for every group under k8s.io. */
 const annotations = {

@@ -1,7 +1,7 @@
 /** The CustomResourceDefinition of ReplicatedVolume. */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { failoverCondition } from "#kube/kinds/storage/replicated-volume.ts";
-import { crdOf, object, stringField } from "#storage/local/plan/crds.ts";
+import { crdOf, object, stringField } from "#kube/kinds/apiextensions/own-crds.ts";
 import { replicatedVolumes } from "./resources.ts";
 
 /** Increase the revision in each release that changes the schema. The CRD of capability 3 has none. */

@@ -1,6 +1,6 @@
-/** Builds the CustomResourceDefinitions that the storage add-ons install. */
-import type { KubeObject, Resource } from "#kube/kinds/object.ts";
-import { customResourceDefinitions } from "#kube/kinds/resources.ts";
+/** Builds the CustomResourceDefinitions that add-ons install. */
+import type { KubeObject, Resource } from "../object.ts";
+import { customResourceDefinitions } from "../resources.ts";
 
 export interface Shape {
   shortNames: string[];
