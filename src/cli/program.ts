@@ -95,7 +95,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   ],
   "History:": ["undelete", "rollback", "undo-history", "history", "sql"],
   "Backup and recovery:": ["backup", "backups", "restore", "recover", "volumes"],
-  "Add-ons and images:": ["enable", "disable", "addons", "images", "registry", "ctr"],
+  "Add-ons and images:": ["enable", "disable", "addons", "devices", "images", "registry", "ctr"],
   "Development:": ["test-cluster", "lab"],
   "For MicroK8s users:": ["microk8s", "dbctl", "refresh-certs"],
 };

@@ -62,6 +62,13 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
         (await import("./components/dashboard.ts")).startNodeDashboard({ ...node, api, files }, context),
       ),
   },
+  devices: {
+    server: async () => (await import("#addons/devices/addon.ts")).devicesAddon,
+    controllers: async () => [
+      (await import("#control-plane/controllers/nodes/devices-addon.ts")).devicesAddonController,
+    ],
+    check: async () => (await import("#addons/devices/inventory.ts")).checkDevices,
+  },
   fencing: { check: async () => (await checks()).checkFencing },
   "image-sharing": {
     server: async () =>

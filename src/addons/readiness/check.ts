@@ -1,5 +1,5 @@
 /** A check finds what keeps an enabled add-on from doing its job, as a client of the cluster sees it. */
-import type { Client } from "#kube/client/types.ts";
+import type { ApiClient } from "#kube/client/types.ts";
 import { abbreviateNames } from "#kube/contracts/resilience-report.ts";
 import type { Node } from "#kube/kinds/resources.ts";
 import type { Identified } from "#kube/kinds/object.ts";
@@ -8,7 +8,7 @@ import type { Identified } from "#kube/kinds/object.ts";
 export type AddonCheck = (cluster: Cluster) => Finding[] | Promise<Finding[]>;
 
 export interface Cluster {
-  client: Client;
+  client: ApiClient;
   /** The Ready nodes that can run add-ons. The others catch up when they return or are upgraded. */
   nodes: Node[];
   isEnabled(addon: string): boolean;

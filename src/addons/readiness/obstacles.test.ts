@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
 import { addonParts } from "#main/addons.ts";
 import { portsAnnotation } from "#ingress/names.ts";
-import type { Client } from "#kube/client/types.ts";
+import type { ApiClient } from "#kube/client/types.ts";
 import { fencingCondition, fencingTaint } from "#kube/contracts/fencing.ts";
 import type { Node, Pod } from "#kube/kinds/resources.ts";
 import { createObstacleFinder } from "./obstacles.ts";
@@ -27,7 +27,7 @@ function pod(name: string, hostPort: number): Pod {
 /** Returns a function that polls once, and the names of all pods that the API has sent. */
 function watchAddon(name: string, cluster: { nodes: Node[]; pods: Pod[] }) {
   const sentPods: string[] = [];
-  const list: Client["list"] = async ({ plural }, { fieldSelector = "" } = {}) => {
+  const list: ApiClient["list"] = async ({ plural }, { fieldSelector = "" } = {}) => {
     if (plural === "nodes") return { items: cluster.nodes } as never;
     const wanted = /metadata\.name=([^,]+)/.exec(fieldSelector)?.[1];
     const items = cluster.pods.filter(({ metadata }) => wanted === undefined || metadata.name === wanted);
@@ -36,7 +36,7 @@ function watchAddon(name: string, cluster: { nodes: Node[]; pods: Pod[] }) {
   };
   const find = createObstacleFinder(
     { addonCheck: async (each) => addonParts[each]?.check?.() },
-    { list } as Client,
+    { list } as ApiClient,
     [name],
   );
   const addons = [{ name, description: "", enabled: true, running: true, trouble: "" }];
@@ -88,7 +88,7 @@ test("a failing metrics API is reported with its add-on, and with the APIService
     [{ service }, /^metrics fault: the APIService v1beta1.metrics.k8s.io .* kube-system\/metrics-server/],
     [{}, /^metrics starting: .*service unavailable$/],
   ] as const) {
-    const list: Client["list"] = async ({ group, plural }) => {
+    const list: ApiClient["list"] = async ({ group, plural }) => {
       if (group === "metrics.k8s.io") throw new StatusError("ServiceUnavailable", "service unavailable");
       return {
         items: plural === "nodes" ? [] : [{ metadata: { name: "v1beta1.metrics.k8s.io" }, spec }],
@@ -96,7 +96,7 @@ test("a failing metrics API is reported with its add-on, and with the APIService
     };
     const checks = { addonCheck: async () => addonParts.metrics?.check?.() };
     const addons = [{ name: "metrics", description: "", enabled: true, running: true, trouble: "" }];
-    const found = await createObstacleFinder(checks, { list } as Client, ["metrics"])(addons);
+    const found = await createObstacleFinder(checks, { list } as ApiClient, ["metrics"])(addons);
     assert.match(found.map(({ addon, kind, cause }) => `${addon} ${kind}: ${cause}`).join(), expected);
   }
 });

@@ -1,6 +1,6 @@
 /** Runs the readiness checks of enabled add-ons. */
 import { StatusError } from "#lib/base/errors.ts";
-import type { Client } from "#kube/client/types.ts";
+import type { ApiClient } from "#kube/client/types.ts";
 import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
 import { type AddonName, isBuiltInAddon } from "#kube/contracts/addons.ts";
@@ -21,7 +21,7 @@ export interface AddonChecks {
 /** Returns a function that checks the enabled add-ons among `names`. Its argument is the local node's list. */
 export function createObstacleFinder(
   context: AddonChecks,
-  client: Client,
+  client: ApiClient,
   names: readonly string[],
 ): (addons: readonly ListedAddon[]) => Promise<Obstacle[]> {
   const checks = new Map<string, Promise<AddonCheck | undefined>>(

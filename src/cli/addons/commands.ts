@@ -1,4 +1,4 @@
-/** Declares `trivet enable`, `disable` and `addons`. */
+/** Declares `trivet enable`, `disable`, `addons` and `devices`. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
 import { addonArgumentFlags, ignoredDisableFlags } from "../microk8s/flags.ts";
@@ -14,6 +14,12 @@ export function addAddonCommands(program: Command, context: CommandContext): voi
   dataDir(program.command("addons").description("list the add-ons"))
     .addOption(formatOption(["pretty", "json"]))
     .action(async (flags) => (await import("./actions.ts")).addonsCommand(context, flags));
+  dataDir(program.command("devices [path]"))
+    .description("list the devices of all nodes, or print the HostDevice that declares one")
+    .option("--node <name>", "consider only this node")
+    .option("--name <name>", "name of the HostDevice (default: from the device's description)")
+    .addOption(formatOption(["pretty", "json"]))
+    .action(async (path, flags) => (await import("./devices.ts")).devicesCommand(context, path, flags));
 }
 
 function sourceFlags(command: Command): Command {

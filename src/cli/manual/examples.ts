@@ -126,6 +126,10 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
   "volumes adopt": { 'Create a PVC for a volume from "trivet volumes list"': "VOLUME --as shop/data" },
   "volumes trash": { "Keep deleted volumes for a week": "7d" },
   "volumes purge": { "Empty the trash on all nodes": "--all" },
+  devices: {
+    "List the devices of all nodes": "",
+    "Print the HostDevice for a Zigbee stick": "/dev/ttyUSB0 --node pi --name zigbee",
+  },
   enable: {
     "Enable built-in add-ons": "dashboard ingress",
     "Assign LoadBalancer addresses from a pool": "loadbalancer 192.0.2.200-192.0.2.220",

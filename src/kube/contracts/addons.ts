@@ -48,6 +48,12 @@ const declarations = {
     guide: "operate/dashboard.md",
     hasDirectory: true,
   },
+  devices: {
+    description: "Gives USB, serial and other devices to unprivileged pods",
+    guide: "operate/host-devices.md",
+    nextSteps: ['"trivet devices" lists the devices of each node, and prints their declarations.'],
+    whenDisabled: "Pods keep their devices, but new pods get none. The HostDevices are kept.",
+  },
   eviction: {
     description:
       "Evicts pods when a node runs low on memory, disk or PIDs, and pods that exceed their storage limits",

@@ -44,6 +44,8 @@ export const capabilities = {
   internalGateways: 5,
   /** Understands the kinds, fields and values that Kubernetes 1.37 added. */
   kubernetes137: 5,
+  /** Offers the devices that HostDevices select. */
+  hostDevices: 5,
 } as const;
 
 export type Feature = keyof typeof capabilities;

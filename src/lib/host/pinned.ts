@@ -46,6 +46,11 @@ export class PinnedFile implements AsyncDisposable {
     }
   }
 
+  /** The descriptor, for a child process. */
+  get fd(): number {
+    return this.#handle.fd;
+  }
+
   /** A path that refers to this file until it is disposed. */
   get path(): string {
     return `/proc/self/fd/${this.#handle.fd}`;

@@ -189,6 +189,7 @@ class NodeAgent implements Agent {
       status: (old) => this.#readStatus(old),
       onNode: (node) => {
         this.#context.volumes.plugins.observe(node);
+        this.#context.hardware.observe(node);
         options.onAnnotations?.(node.metadata.annotations ?? {});
       },
       onStatus: (before, after) => {

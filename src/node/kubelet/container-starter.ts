@@ -102,6 +102,7 @@ export async function startContainer(context: AgentContext, input: StartInput): 
       event("Warning", "Failed", `Error: ${errorDetails(error)}`);
       throw new StartError("RunContainerError", errorDetails(error), 0);
     }
+    context.hardware.loaded?.onStarted(config);
     return created;
   });
   await flushContainerStatus(context.containerdDir, id).catch((error: unknown) =>

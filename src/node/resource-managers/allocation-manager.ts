@@ -3,6 +3,7 @@
  */
 import { errorMessage } from "#lib/base/errors.ts";
 import type { PodObject } from "#kube/kinds/core/pod-columns.ts";
+import { isHostDeviceResource } from "#kube/kinds/node/host-device.ts";
 import type { Identified } from "#kube/kinds/object.ts";
 import { allocate, containerRequestsOf } from "./allocator.ts";
 import type { Inventory } from "./allocator.ts";
@@ -93,6 +94,8 @@ export class AllocationManager {
   async accessFor({ devices }: ContainerAllocation): Promise<DeviceAccess[]> {
     const { resources, bootId } = this.#options.inventory();
     for (const [name, grant] of Object.entries(devices)) {
+      // Such a grant names its device independently of the boot, and stays valid without the add-on.
+      if (isHostDeviceResource(name)) continue;
       const plugin = resources.pluginOf(name);
       if (!plugin && (grant.bootId !== bootId || this.#options.isReconnecting(name)))
         throw new Error(`the device plugin of ${name} is not registered`);

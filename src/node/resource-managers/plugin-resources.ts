@@ -6,15 +6,26 @@ import { basename, join } from "node:path";
 import type { Timer } from "#lib/base/ports.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { isExtendedResource } from "#kube/kinds/core/resource-names.ts";
+import { isHostDeviceResource } from "#kube/kinds/node/host-device.ts";
 import type { Plugin, PluginHandler } from "#node/plugin-registry/handshake.ts";
 import type { HardwareContext } from "./context.ts";
 import { DevicePlugin } from "./device-plugin.ts";
 import type { Device } from "./plan/devices.ts";
 
+/** A resource that the kubelet offers without a plugin. */
+export interface BuiltInResource extends Pick<DevicePlugin, "allocate"> {
+  devices: readonly Device[];
+  /** The devices remain with their pods, but no new pod may be scheduled for them. */
+  isWithdrawn: boolean;
+}
+
+type Allocator = Pick<DevicePlugin, "prefer" | "allocate" | "preStart" | "close">;
+
 interface Resource {
-  plugin?: DevicePlugin | undefined;
+  plugin?: Allocator | undefined;
   /** Undefined until a connected plugin has reported its devices. */
   devices?: readonly Device[] | undefined;
+  isWithdrawn?: boolean;
   /** The time at which the wait for a device list started. */
   waitingSinceMs: number;
   expiry?: Timer;
@@ -41,8 +52,9 @@ export class PluginResources implements PluginHandler {
     return [...this.#resources.keys()];
   }
 
+  /** A pod that requests a HostDevice which this node lacks is rejected, and does not run without it. */
   isOffered(name: string): boolean {
-    return this.#context.state.resources.has(name);
+    return isHostDeviceResource(name) || this.#context.state.resources.has(name);
   }
 
   isReconnecting(name: string): boolean {
@@ -54,8 +66,32 @@ export class PluginResources implements PluginHandler {
     return this.#resources.get(name)?.devices ?? [];
   }
 
-  pluginOf(name: string): DevicePlugin | undefined {
+  allocatableOf(name: string): number {
+    if (this.#resources.get(name)?.isWithdrawn) return 0;
+    return this.devicesOf(name).filter(({ isHealthy }) => isHealthy).length;
+  }
+
+  pluginOf(name: string): Allocator | undefined {
     return this.#resources.get(name)?.plugin;
+  }
+
+  /** Replaces all resources of the `devices` add-on. */
+  setBuiltIn(offered: ReadonlyMap<string, BuiltInResource>): void {
+    const { state } = this.#context;
+    for (const name of new Set([...this.names.filter(isHostDeviceResource), ...offered.keys()])) {
+      const resource = offered.get(name);
+      const plugin = resource && {
+        ...resource,
+        prefer: async () => [],
+        preStart: async () => {},
+        close() {},
+      };
+      this.#resources.get(name)?.expiry?.cancel();
+      this.#resources.set(name, { devices: [], ...resource, plugin, waitingSinceMs: -Infinity });
+      if (resource) state.resources.set(name, resource.devices.length);
+      else state.resources.delete(name);
+    }
+    this.#onChange();
   }
 
   /** Handles a plugin's Register call on the kubelet socket in `directory`. */
@@ -81,7 +117,8 @@ export class PluginResources implements PluginHandler {
       throw new Error(
         `requested API version ${JSON.stringify(supportedVersions.join())} is not supported by kubelet. Supported version is ["${version}"]`,
       );
-    if (!isExtendedResource(name)) throw new Error(`the ResourceName ${JSON.stringify(name)} is invalid`);
+    if (!isExtendedResource(name) || isHostDeviceResource(name))
+      throw new Error(`the ResourceName ${JSON.stringify(name)} is invalid`);
     if (!this.#resources.has(name) && this.#resources.size >= maxResources)
       throw new Error(`the node has reached the limit of ${maxResources} device plugin resources`);
   }

@@ -118,9 +118,7 @@ export class ResourceManagers {
       Object.fromEntries(this.resources.names.map((name) => [name, String(count(name))]));
     return {
       capacity: countsBy((name) => this.#context.state.resources.get(name) ?? 0),
-      allocatable: countsBy(
-        (name) => this.resources.devicesOf(name).filter(({ isHealthy }) => isHealthy).length,
-      ),
+      allocatable: countsBy((name) => this.resources.allocatableOf(name)),
     };
   }
 

@@ -189,6 +189,15 @@ export class RuntimeClient {
     return response?.status;
   }
 
+  /** Like `sandboxInfo`. Returns undefined unless the container is running. */
+  async runningContainerInfo(containerId: string): Promise<string | undefined> {
+    type Response = { status: RuntimeContainerStatus; info: { info?: string } };
+    const response = await ignoreNotFound(
+      this.#call<Response>(runtime, "ContainerStatus", { containerId, verbose: true }),
+    );
+    return response?.status.state === "CONTAINER_RUNNING" ? response.info.info : undefined;
+  }
+
   /** A timeout of 0 selects the default. */
   async checkpointContainer(containerId: string, location: string, timeoutSeconds: number): Promise<void> {
     const timeout = timeoutSeconds || Math.ceil(this.#deadlineMs() / 1000);

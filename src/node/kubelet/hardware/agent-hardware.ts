@@ -2,44 +2,22 @@
  * Applies the resource managers' allocations to containers, and pins containers without exclusive CPUs to the shared
  * pool.
  */
-import type { LiveSettings } from "#node/config/settings.ts";
-import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
-import type { Client } from "#kube/client/types.ts";
+import type { Timer } from "#lib/base/ports.ts";
+import { isHostDeviceResource } from "#kube/kinds/node/host-device.ts";
+import type { HostDevices } from "#node/host-devices/manager.ts";
 import { Checkpoint } from "#node/resource-managers/checkpoint.ts";
 import { ResourceManagers } from "#node/resource-managers/resource-managers.ts";
 import { readTopology } from "#node/resource-managers/host-topology.ts";
 import { cdiNames } from "#node/resource-managers/plan/cdi.ts";
-import { cpuQuotaAnnotation } from "../cri/labels.ts";
+import { cpuQuotaAnnotation, podUidLabel } from "../cri/labels.ts";
 import type { ContainerConfig } from "../cri/messages.ts";
 import { errorMessage } from "#lib/base/errors.ts";
-import type { RuntimeClient } from "../cri/runtime-client.ts";
-import type { Machine } from "../node/machine.ts";
-import type { AgentPaths } from "../paths.ts";
 import { ContainerConfigError } from "../plan/environment.ts";
 import { Semaphore } from "#lib/async/semaphore.ts";
 import type { Pod } from "../types.ts";
 import { withAssignedResources } from "./assigned-resources.ts";
+import type { HardwareHost } from "./hardware-host.ts";
 import { reservedResourcesOf } from "./requirements.ts";
-
-export interface HardwareHost {
-  client: Client;
-  clock: Clock;
-  logger: Logger;
-  paths: AgentPaths;
-  hasStandardLayout: boolean;
-  runtime: RuntimeClient;
-  settings: LiveSettings;
-  nodeName: string;
-  machine: Machine;
-  /** Returns the pods that are admitted and have not terminated. */
-  pods(): Pod[];
-  /** Called when device capacity changes, so that the Node status is updated. */
-  onAmounts(): void;
-  /** Called when the health of a pod's devices may have changed, so that the pod status is updated. */
-  onHealth(uid: string): void;
-  /** Called when a DRA driver registers, so that pods waiting for it can continue. */
-  onDriver(): void;
-}
 
 const repinRetryMs = 10_000;
 
@@ -50,11 +28,17 @@ export class AgentHardware {
   /** The cpuset last applied to each container, by container ID. */
   #pinned = new Map<string, string>();
   #retry: Timer | undefined;
+  #hostDevices: HostDevices | undefined;
   #lastCapacity = "";
   #closed = false;
 
   static async open(host: HardwareHost, checkpointPath: string): Promise<AgentHardware> {
-    return new AgentHardware(host, await Checkpoint.open(checkpointPath, host.logger));
+    const checkpoint = await Checkpoint.open(checkpointPath, host.logger);
+    const hardware = new AgentHardware(host, checkpoint);
+    const { resources, allotments } = checkpoint.state;
+    const allocated = [...allotments.values()].flat().flatMap(({ devices }) => Object.keys(devices));
+    if ([...resources.keys(), ...allocated].some(isHostDeviceResource)) await hardware.loadHostDevices();
+    return hardware;
   }
 
   private constructor(host: HardwareHost, checkpoint: Checkpoint) {
@@ -84,6 +68,17 @@ export class AgentHardware {
     void this.#pinShared();
   }
 
+  /** Undefined unless the `devices` add-on has been in use since the kubelet started. */
+  get hostDevices(): HostDevices | undefined {
+    return this.#hostDevices;
+  }
+
+  async loadHostDevices(): Promise<HostDevices> {
+    const { startHostDevices } = await import("./host-devices.ts");
+    if (this.#closed) throw new Error("the kubelet has stopped");
+    return (this.#hostDevices ??= startHostDevices(this.#host, this.managers));
+  }
+
   /** Adds the allocated devices, CPUs and memory nodes to the configuration. Call it before each container start. */
   async addResources(pod: Pod, config: ContainerConfig): Promise<ContainerConfig> {
     try {
@@ -102,7 +97,7 @@ export class AgentHardware {
     const inject = needsOwnCdi
       ? await (await import("#node/resource-managers/cdi-files.ts")).cdiInjection(config)
       : undefined;
-    const id = await create();
+    const id = await this.#createWithHostDevices(config, create);
     if (inject) await runtime.changeSpec(id, inject);
     const { cpusetCpus = "" } = config.linux.resources;
     this.#pinned.set(id, cpusetCpus);
@@ -112,11 +107,33 @@ export class AgentHardware {
     return id;
   }
 
+  onStarted({ annotations }: ContainerConfig): void {
+    if (Object.keys(annotations).some(isHostDeviceResource)) this.#hostDevices?.refresh();
+  }
+
+  release(uid: string): void {
+    const hadAllocations = this.managers.allocations.of(uid).length > 0;
+    this.managers.allocations.release(uid);
+    if (hadAllocations) this.#hostDevices?.refresh();
+  }
+
   async close(): Promise<void> {
     this.#closed = true;
     this.#retry?.cancel();
+    await this.#hostDevices?.close();
     await this.managers.close();
     await this.#pinning.use(() => Promise.resolve());
+  }
+
+  async #createWithHostDevices(config: ContainerConfig, create: () => Promise<string>): Promise<string> {
+    const { annotations, labels, linux } = config;
+    const resource = Object.keys(annotations).find(isHostDeviceResource);
+    if (resource === undefined) return create();
+    // The kernel opens no device node on a file system that a user namespace has mounted.
+    if (linux.securityContext.namespaceOptions.usernsOptions?.uids?.length)
+      throw new Error(`a pod with "hostUsers: false" cannot use ${resource}`);
+    const hostDevices = await this.loadHostDevices();
+    return hostDevices.createContainer({ podUid: labels[podUidLabel]!, annotations }, create);
   }
 
   #devicesChanged(): void {

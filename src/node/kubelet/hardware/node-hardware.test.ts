@@ -9,7 +9,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { startDriver } from "#node/resource-managers/plugins.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
-import type { HardwareHost } from "./agent-hardware.ts";
+import type { HardwareHost } from "./hardware-host.ts";
 import { NodeHardware } from "./node-hardware.ts";
 
 test("the ResourceSlices of a driver that never registers are deleted, without a checkpoint", async (t) => {
@@ -46,7 +46,7 @@ test("the ResourceSlices of a driver that never registers are deleted, without a
   await hardware.expectPublishedDrivers();
   await advance(10_000);
   stack.adopt(await startDriver(directory, "late.test", "x.test/d=1"), (each) => each.close());
-  const { drivers } = (await hardware.for({ spec: {} } as never))!.managers;
+  const { drivers } = (await hardware.for({ spec: { containers: [] } } as never))!.managers;
   const endpoint = join(directory, "plugins/late.test/dra.sock");
   await drivers.register({ type: "", name: "late.test", endpoint, supportedVersions: ["v1.DRAPlugin"] });
   await until(() => drivers.find("late.test")?.isConnected, "the connection");

@@ -1,17 +1,21 @@
 /**
- * Loads the resource managers when the first plugin, ResourceClaim or manager policy needs them. Until then, callers
- * have nothing to allocate.
+ * Loads the resource managers when the first plugin, ResourceClaim, manager policy or the `devices` add-on needs
+ * them. Until then, callers have nothing to allocate.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { AgentSettings } from "#node/config/settings.ts";
 import { listenAsKubelet, socketDirectories } from "#node/resource-managers/sockets.ts";
 import { qosClassOf } from "#kube/kinds/core/pod-requests.ts";
+import type { DeviceReport } from "#kube/contracts/device-report.ts";
+import { devicesAddonAnnotation, isHostDeviceResource } from "#kube/kinds/node/host-device.ts";
+import { StatusError } from "#lib/base/errors.ts";
 import { resourceSlices } from "#kube/kinds/resources.ts";
 import type { PluginHandlers } from "#node/plugin-registry/handshake.ts";
-import type { Pod } from "../types.ts";
-import type { AgentHardware, HardwareHost } from "./agent-hardware.ts";
+import type { Node, Pod } from "../types.ts";
+import type { AgentHardware } from "./agent-hardware.ts";
 import { removeCpuManagerState, writeCpuManagerState } from "./cpu-manager-state.ts";
+import type { HardwareHost } from "./hardware-host.ts";
 
 export class NodeHardware {
   /** The handlers to add to the plugin registry. */
@@ -23,10 +27,11 @@ export class NodeHardware {
   readonly #listeners = new AsyncDisposableStack();
   #loading: Promise<AgentHardware> | undefined;
   #loaded: AgentHardware | undefined;
+  #hasDevicesAddon: boolean | undefined;
   #closed = false;
 
-  constructor(host: HardwareHost) {
-    this.#host = host;
+  constructor(host: Omit<HardwareHost, "hasDevicesAddon">) {
+    this.#host = { ...host, hasDevicesAddon: () => this.#hasDevicesAddon };
   }
 
   get loaded(): AgentHardware | undefined {
@@ -69,9 +74,38 @@ export class NodeHardware {
     }
   }
 
+  /** Call it with each version of the Node. */
+  observe({ metadata }: Node): void {
+    const wasEnabled = this.#hasDevicesAddon;
+    this.#hasDevicesAddon = metadata.annotations?.[devicesAddonAnnotation] !== undefined;
+    if (this.#hasDevicesAddon === wasEnabled) return;
+    const loading = this.#hasDevicesAddon
+      ? this.#load().then((each) => each.loadHostDevices())
+      : this.#loading;
+    loading?.then(
+      () => this.#loaded?.hostDevices?.refresh(),
+      (error: unknown) => {
+        // The next version of the Node causes another attempt.
+        this.#hasDevicesAddon = undefined;
+        if (!this.#closed)
+          this.#host.logger.warn("failed to start the devices add-on", { error: String(error) });
+      },
+    );
+  }
+
+  reportDevices(): Promise<DeviceReport> {
+    const hostDevices = this.#hasDevicesAddon ? this.#loaded?.hostDevices : undefined;
+    if (!hostDevices) throw new StatusError("ServiceUnavailable", "the devices add-on is not running");
+    return hostDevices.report();
+  }
+
   /** Returns undefined if the managers are not loaded and the pod does not need them. */
   async for({ spec, status }: Pod): Promise<AgentHardware | undefined> {
-    return spec.resourceClaims?.length || status?.extendedResourceClaimStatus ? this.#load() : this.#loading;
+    const hasClaims = spec.resourceClaims?.length || status?.extendedResourceClaimStatus;
+    const hasHostDevices = [...(spec.initContainers ?? []), ...spec.containers].some(({ resources }) =>
+      Object.keys(resources?.limits ?? {}).some(isHostDeviceResource),
+    );
+    return hasClaims || hasHostDevices ? this.#load() : this.#loading;
   }
 
   /** Returns upstream's message if a manager policy forbids resizing the pod. */

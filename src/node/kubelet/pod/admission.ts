@@ -123,7 +123,7 @@ export class Admission {
 
   release(uid: string): void {
     this.withdrawResize(uid);
-    this.#options.hardware?.loaded?.managers.allocations.release(uid);
+    this.#options.hardware?.loaded?.release(uid);
     if (this.#admitted.delete(uid)) this.#changed();
   }
 

@@ -49,6 +49,7 @@ const expectedAccess = {
   "GET,HEAD /runningpods": [...admins, "get pods", "get proxy"],
   "GET,HEAD /configz": [...admins, "get configz", "get proxy"],
   "GET,HEAD /healthz": [...admins, "get healthz", "get proxy"],
+  "GET,HEAD /devices": [...admins, "get proxy"],
   "GET,HEAD /stats": [...admins, "get stats"],
   "GET,HEAD /metrics": [...admins, "get metrics"],
   "GET,HEAD /logs": [...admins, "get log"],

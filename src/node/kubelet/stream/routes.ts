@@ -221,6 +221,12 @@ function nodeRoutes(context: AgentContext, sources: Sources): KubeletRoute[] {
       })),
     },
     {
+      path: "/devices",
+      methods: reads,
+      access: proxy,
+      serve: page("/devices", () => context.hardware.reportDevices()),
+    },
+    {
       path: "/stats",
       methods: reads,
       access: ["stats"],

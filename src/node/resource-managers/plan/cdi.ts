@@ -39,6 +39,7 @@ export interface CdiSpec {
 /** The parts of the OCI config.json that CDI changes. */
 export interface OciSpec {
   process: { env?: string[]; user: { uid: number; gid: number; additionalGids?: number[] } };
+  annotations?: Record<string, string>;
   mounts?: { destination: string }[];
   hooks?: Record<string, object[]>;
   linux: { devices?: { path: string }[]; resources?: { devices?: object[] } };
