@@ -26,6 +26,7 @@ const preparations: Record<string, () => Promise<unknown>> = {
   },
   arm64: prepareArm64,
   "small-machine": prepareArm64,
+  "usb-devices": prepareArm64,
 };
 
 if (process.getuid?.() !== 0) {
