@@ -145,7 +145,7 @@ test("Ctrl-C says what continues, after the command's own clean-up, and ends the
 
 test("every command says what continues after Ctrl-C, unless nothing can", () => {
   const onlyReads =
-    /\b(list|get|status|check|config|schema|generate|history|sql|verify|addons|version|password|ca|completion|man|__complete|export-local|backups volumes)$/;
+    /\b(list|get|status|check|config|schema|generate|history|sql|verify|addons|devices|version|password|ca|completion|man|__complete|export-local|backups volumes)$/;
   const handlesTheSignal = /\b(upgrade|serve|test-cluster|kubectl|helm|ctr|lab (drill|hollow|exec))$/;
   const takesOneStep = /\b(add-node|certs|group \w+|credentials|dashboard-proxy|lab [\w-]+)$/;
   const isInternal =
