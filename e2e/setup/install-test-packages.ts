@@ -26,6 +26,7 @@ import { installedSystem } from "../install/packages/systems.ts";
 import { downloadContainerd2, ociRuntimes } from "../../scripts/test-programs/newer-runtimes.ts";
 import { downloadIngressPrograms, hasIngressPrograms } from "../../scripts/test-programs/ingress.ts";
 import { downloadImageBuilders, hasImageBuilders, tilt } from "../../scripts/test-programs/image-builders.ts";
+import { downloadMdnsPrograms, hasMdnsPrograms } from "../../scripts/test-programs/mdns.ts";
 import { canUseConda } from "../../scripts/test-programs/conda.ts";
 import type { CondaEnvironment } from "../../scripts/test-programs/conda.ts";
 import { registryCache } from "../../scripts/test-programs/registry.ts";
@@ -97,6 +98,7 @@ async function installFromDebian(): Promise<void> {
 
   if (tier === "slow") await installMissing({ "mkfs.btrfs": "btrfs-progs" });
   if (tier === "slow" && process.getuid?.() === 0 && !hasImageBuilders()) await downloadImageBuilders();
+  if (tier === "slow" && process.getuid?.() === 0 && !hasMdnsPrograms()) await downloadMdnsPrograms();
   if (tier === "slow" && canUseConda) await downloadContainerd2();
   // Building this root file system queries the dpkg database, which test hosts do not have.
   if (process.getuid?.() === 0) await installedSystem("fedora-like");

@@ -11,6 +11,7 @@ import { type NodePaths, nodePaths } from "#cluster/state/paths.ts";
 import type { Controller } from "#control-plane/controllers/controller.ts";
 import type { ApiClient, Informer } from "#kube/client/types.ts";
 import type { AddonName } from "#kube/contracts/addons.ts";
+import { mdnsService } from "#kube/contracts/mdns-service.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
@@ -39,7 +40,7 @@ interface PodNode extends NodeContext {
   machines: ReachabilityTracker;
   /** The kubelet's informer. */
   services: Informer;
-  network: Pick<Network, "setExtraPorts"> & { ready: Promise<unknown> };
+  network: Pick<Network, "setExtraPorts" | "allowMdns"> & { ready: Promise<unknown> };
 }
 
 /**
@@ -47,6 +48,7 @@ interface PodNode extends NodeContext {
  * bind the first port, and later ones the second.
  */
 const dnsPorts = [53, 253];
+const oldReleases = () => import("#addons/manager/old-releases.ts");
 const checks = () => import("#addons/readiness/checks.ts");
 
 export const addonParts: Partial<Record<AddonName, AddonParts>> = {
@@ -103,6 +105,34 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
       ),
     check: async () => (await import("#ingress/readiness.ts")).createIngressCheck(),
   },
+  mdns: {
+    server: async ({ identity, replica }, _api, client) => ({
+      objects: [mdnsService],
+      prepare: async () => (await oldReleases()).requireCurrentNodes(client, "mdns", "mDNS names"),
+      start: async (context) =>
+        (await import("#addons/mdns/controller.ts")).startMdnsController({
+          ...context,
+          clusterDomain: identity.settings.clusterDomain,
+          onLeadership: (callback) => replica.backend.onLeadership(callback),
+        }),
+    }),
+    onNode: async ({ identity, client, services, machines, network, logger }) =>
+      (await import("#network/mdns/on-demand.ts")).startMdnsOnDemand(
+        {
+          nodeName: identity.name,
+          nodeIP: identity.address,
+          clusterCidr: identity.settings.clusterCidr,
+          client,
+          services,
+          machines,
+          allowMdns: (devices) => network.allowMdns(devices),
+          clock: systemClock,
+          logger,
+        },
+        network.ready,
+      ),
+    check: async () => (await import("#addons/mdns/readiness.ts")).checkMdns,
+  },
   metrics: {
     server: async () => (await import("#addons/metrics/metrics.ts")).metricsAddon,
     check: async () => (await checks()).checkMetrics,
@@ -110,7 +140,7 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
   "pod-certificates": {
     server: async ({ identity, replica, currentPki }, _api, client) => ({
       prepare: async () =>
-        (await import("#addons/pod-certificates/old-releases.ts")).requireCurrentNodes(client),
+        (await oldReleases()).requireCurrentNodes(client, "kubernetes137", "pod certificates"),
       start: async (context) =>
         (await import("#addons/pod-certificates/signer.ts")).startSigner({
           ...context,

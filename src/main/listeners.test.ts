@@ -28,6 +28,7 @@ const listeners: Record<string, { test: string } | { open: string }> = {
   "network/dns/exchange.ts": { open: "a client's socket, for one forwarded query" },
   "network/dns/listener.ts": { open: "cluster DNS" },
   "network/liveness/message-socket.ts": { open: "the failure detector's messages between overlay addresses" },
+  "network/mdns/socket.ts": { open: "mDNS, bound to a link-local multicast group" },
   "network/proxy/health-checks.ts": { open: "a Service's healthCheckNodePort" },
   "network/proxy/proxy.ts": { open: "the proxy's health, and its metrics on loopback" },
   "node/kubelet/stream/health.ts": { open: "the kubelet's health, on loopback by default" },

@@ -100,6 +100,14 @@ const declarations = {
     isDefault: true,
     nextSteps: ["To try it: kubectl expose deployment NAME --type LoadBalancer --port 80"],
   },
+  mdns: {
+    description: "Publishes the .local names of Ingresses, Gateways and LoadBalancer Services on the LAN",
+    guide: "networking/mdns.md",
+    nextSteps: [
+      "Ingress and Gateway hosts that end in .local now resolve on the LAN.",
+      "To name a LoadBalancer Service: kubectl annotate service NAME trivet.dev/mdns-names=NAME.local",
+    ],
+  },
   metrics: {
     description: "CPU and memory usage of nodes and pods, for kubectl top and the horizontal pod autoscaler",
     guide: "operate/monitoring.md",

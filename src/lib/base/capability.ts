@@ -46,6 +46,8 @@ export const capabilities = {
   kubernetes137: 5,
   /** Offers the devices that HostDevices select. */
   hostDevices: 5,
+  /** Publishes and answers the names of the `mdns` add-on. */
+  mdns: 5,
 } as const;
 
 export type Feature = keyof typeof capabilities;

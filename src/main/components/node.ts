@@ -96,7 +96,7 @@ export interface NodeComponents {
   renewalFailed: () => void;
 }
 
-type PodNetwork = Pick<Network, "nodes" | "protect" | "setExtraPorts" | "close"> & {
+type PodNetwork = Pick<Network, "nodes" | "protect" | "setExtraPorts" | "allowMdns" | "close"> & {
   ready: Promise<unknown>;
 };
 

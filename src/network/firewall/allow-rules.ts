@@ -20,6 +20,8 @@ export interface FirewallRequirements {
   /** The tunnel device on which this node may relay packets between other nodes. */
   relayDevice?: string | undefined;
   hasReplicatedStorage?: boolean;
+  /** The devices on which the node answers mDNS queries. */
+  mdnsDevices?: readonly string[];
 }
 
 /** Allows packets that match all of the given fields. */
@@ -53,6 +55,8 @@ export const podDevices = [overlay.bridge, overlay.device];
 const vxlanPorts: Ports = { protocol: "udp", ports: [overlay.port] };
 export const livenessPorts: Ports = { protocol: "udp", ports: [overlay.livenessPort] };
 const dnsPort = 53;
+export const mdnsPort = 5353;
+export const mdnsGroups: Record<IpFamily, string> = { IPv4: "224.0.0.251", IPv6: "ff02::fb" };
 
 type Match = Omit<AllowRule, "family">;
 
@@ -76,6 +80,8 @@ function matchesOf(requirements: FirewallRequirements, family: IpFamily): Record
     { dnat: true, established: true },
     { dnat: true, marked: true },
   ];
+  const { mdnsDevices = [] } = requirements;
+  const mdns: Match = { destination: mdnsGroups[family], to: { protocol: "udp", ports: [mdnsPort] } };
   return {
     input: [
       ...podDevices.flatMap((inDevice): Match[] => [
@@ -88,6 +94,7 @@ function matchesOf(requirements: FirewallRequirements, family: IpFamily): Record
       { inDevice: overlay.device, to: livenessPorts },
       ...proxied,
       ...portsForPeers(requirements).flatMap((to) => peerIPs.map((source) => ({ source, to }))),
+      ...mdnsDevices.map((inDevice) => ({ inDevice, ...mdns })),
     ],
     forward: [
       ...(requirements.relayDevice
@@ -107,6 +114,7 @@ function matchesOf(requirements: FirewallRequirements, family: IpFamily): Record
     output: [
       ...podDevices.map((outDevice) => ({ outDevice })),
       ...peerIPs.map((destination) => ({ destination, to: vxlanPorts })),
+      ...mdnsDevices.map((outDevice) => ({ outDevice, ...mdns })),
     ],
   };
 }

@@ -28,6 +28,14 @@ test("peers are allowed in the zone of the node's device, and pods are restricte
   assert.deepEqual(firewalldChanges(opened, needs), []);
 });
 
+test("mDNS is allowed in the zone of each device that answers it", () => {
+  const rule =
+    'rule priority="32116" family="ipv4" destination address="224.0.0.251" port port="5353" protocol="udp" accept';
+  assert.deepEqual(firewalldChanges(opened, { ...needs, mdnsDevices: ["eth0"] }), [
+    ["--zone=home", `--add-rich-rule=${rule}`],
+  ]);
+});
+
 test("cleanup removes only Trivet's rules and devices", () => {
   assert.deepEqual(firewalldChanges(opened, undefined), [
     ["--zone=trusted", "--remove-interface=trivet0", "--remove-interface=trivet-vxlan"],

@@ -7,7 +7,14 @@
  * pods to the ports that they need on the node. firewalld already accepts traffic to Services and host ports.
  */
 import { splitCidrs, familiesIn, familyOf, filterByFamily } from "#kube/kinds/ip-families.ts";
-import { livenessPorts, podDevices, portsForPeers, portsForPods } from "./allow-rules.ts";
+import {
+  livenessPorts,
+  mdnsGroups,
+  mdnsPort,
+  podDevices,
+  portsForPeers,
+  portsForPods,
+} from "./allow-rules.ts";
 import type { FirewallRequirements, Ports } from "./allow-rules.ts";
 
 export interface FirewalldState {
@@ -54,6 +61,9 @@ export function firewalldChanges(
     return [
       ...(name === podZone ? restrictedCidrs.flatMap((cidr) => podRules(requirements, cidr)) : []),
       ...(name === (zoneOf(state.nodeDevice) ?? state.defaultZone) ? peerRules(requirements) : []),
+      ...(requirements.mdnsDevices?.some((each) => name === (zoneOf(each) ?? state.defaultZone))
+        ? mdnsRules(requirements)
+        : []),
     ];
   };
   const rules = zones.flatMap((zone) => {
@@ -100,6 +110,13 @@ function peerRules(requirements: FirewallRequirements): string[] {
     filterByFamily(family, requirements.peerIPs),
   );
   return peerIPs.flatMap((ip) => accept(ip, portsForPeers(requirements)));
+}
+
+function mdnsRules({ clusterCidr }: FirewallRequirements): string[] {
+  return familiesIn(clusterCidr).map(
+    (family) =>
+      `${acceptPrefix} family="${family.toLowerCase()}" destination address="${mdnsGroups[family]}" port port="${mdnsPort}" protocol="udp" accept`,
+  );
 }
 
 function accept(source: string, all: Ports[]): string[] {

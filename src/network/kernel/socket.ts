@@ -9,6 +9,7 @@ import { getSystemErrorName } from "node:util";
 
 const { functions: libc } = dlopen(null, {
   socket: { arguments: ["int32", "int32", "int32"], return: "int32" },
+  bind: { arguments: ["int32", "buffer", "uint32"], return: "int32" },
   ioctl: { arguments: ["int32", "uint64", "buffer"], return: "int32" },
   getsockopt: { arguments: ["int32", "int32", "int32", "buffer", "buffer"], return: "int32" },
   setsockopt: { arguments: ["int32", "int32", "int32", "buffer", "uint32"], return: "int32" },
@@ -33,6 +34,9 @@ const kinds = {
   /** The AF_INET6 equivalents of `ip` and `icmp`. */
   ip6: [10, 3, 255],
   icmp6: [10, 3, 58],
+  /** AF_INET or AF_INET6, SOCK_DGRAM */
+  udp: [2, 2, 0],
+  udp6: [10, 2, 0],
 } as const;
 /** SOCK_CLOEXEC and SOCK_NONBLOCK. No call may block the thread. */
 const socketFlags = 0x80000 | 0x800;
@@ -43,6 +47,10 @@ export class KernelSocket implements Disposable {
   constructor(kind: keyof typeof kinds) {
     const [domain, type, protocol] = kinds[kind];
     this.descriptor = checked("socket", libc.socket(domain, type | socketFlags, protocol));
+  }
+
+  bind(address: Buffer): void {
+    checked("bind", libc.bind(this.descriptor, address, address.length));
   }
 
   ioctl(request: bigint, argument: Buffer): void {

@@ -77,6 +77,7 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
     protect: () => storagePorts.protect(),
     // The plugin and the administrator are responsible for host firewalls.
     setExtraPorts() {},
+    async allowMdns() {},
     async close() {
       watch.close();
       nodes.stop();

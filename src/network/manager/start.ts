@@ -117,6 +117,8 @@ export interface Network {
   protect: PolicyController["protect"];
   /** Opens these ports in addition to `servedPorts`. Each call replaces the ports of the previous call. */
   setExtraPorts(ports: readonly number[]): void;
+  /** Opens the host firewall for mDNS on exactly these devices. Resolves after the attempt. */
+  allowMdns(devices: readonly string[]): Promise<void>;
   /** Stops reconciling. The kernel state stays, so that pods keep their network. */
   close(): Promise<void>;
 }
@@ -187,6 +189,7 @@ class NetworkManager implements Network {
   readonly #pending = new Set(["services", "firewall"] as const);
   #peerMonitor: PeerMonitor | undefined;
   #extraPorts: readonly number[] = [];
+  #mdnsDevices: readonly string[] = [];
   /** The pod CIDRs in the CNI configuration. */
   #blocks: readonly PodBlock[] | undefined;
 
@@ -265,6 +268,11 @@ class NetworkManager implements Network {
     this.#loops.firewall.trigger();
   }
 
+  allowMdns(devices: readonly string[]): Promise<void> {
+    this.#mdnsDevices = devices;
+    return this.#loops.firewall.runNow();
+  }
+
   async close(): Promise<void> {
     this.#netfilter.close();
     this.#context.nodes.stop();
@@ -335,6 +343,7 @@ class NetworkManager implements Network {
         peerIPs,
         relayDevice,
         servedPorts,
+        mdnsDevices: this.#mdnsDevices,
         hasReplicatedStorage: this.#storagePorts.isNeeded,
       });
     } catch (error) {
