@@ -69,9 +69,14 @@ async function measure(event: string, limitMs: number, disturb: () => Promise<vo
   await sleep(2000);
   for (const path of stopFiles) writeFileSync(path, "");
   const results = (await outputs).map((output) => JSON.parse(output) as Lookups);
-  const failures = results.flatMap(({ failedAtMs }) => failedAtMs).sort((a, b) => a - b);
+  const failures = results
+    .flatMap((each) => each.failures.map(({ sentAtMs }) => sentAtMs))
+    .sort((a, b) => a - b);
   const outageMs = failures.length === 0 ? 0 : failures.at(-1)! - failures[0]!;
-  if (failures.length > 0 && outageMs >= limitMs) process.exitCode = 1;
+  if (failures.length > 0 && outageMs >= limitMs) {
+    process.exitCode = 1;
+    for (const [index, each] of results.entries()) printFailures(lab.hosts[index]!.name, each);
+  }
   rows.push([
     event,
     String(results.reduce((sum, { count }) => sum + count, 0)),
@@ -79,4 +84,13 @@ async function measure(event: string, limitMs: number, disturb: () => Promise<vo
     `${outageMs} ms`,
     `${Math.max(...results.map(({ slowestMs }) => slowestMs))} ms`,
   ]);
+}
+
+function printFailures(node: string, { failures }: Lookups): void {
+  const groups = Map.groupBy(
+    failures,
+    ({ sentAtMs, way, cause }) =>
+      `${new Date(sentAtMs).toISOString().slice(11, 19)} ${node} ${way}: ${cause}`,
+  );
+  for (const [description, { length }] of groups) console.error(`${description} (${length})`);
 }

@@ -12,8 +12,7 @@ import { decode, encode } from "dns-packet";
 
 export interface Lookups {
   count: number;
-  /** When each failed lookup was sent. */
-  failedAtMs: number[];
+  failures: { sentAtMs: number; way: string; cause: string }[];
   slowestMs: number;
 }
 
@@ -21,7 +20,7 @@ const [server, intervalMs] = ["10.43.0.10", 20];
 /** How long glibc, musl and Go wait before they repeat a query. */
 const timeoutMs = 5_000;
 const stopFile = process.argv[2]!;
-const result: Lookups = { count: 0, failedAtMs: [], slowestMs: 0 };
+const result: Lookups = { count: 0, failures: [], slowestMs: 0 };
 const pending = new Set<Promise<void>>();
 const sharedSocket = await openUdp();
 
@@ -41,9 +40,13 @@ async function measure(send: (query: Buffer, signal: AbortSignal) => Promise<Buf
   const startedMs = Date.now();
   const questions = [{ type: "A" as const, name: "kubernetes.default.svc.cluster.local" }];
   const query = encode({ id: result.count++ % 65_536, questions });
-  const reply = await send(query, AbortSignal.timeout(timeoutMs)).catch(() => undefined);
-  if (reply === undefined || decode(reply).answers?.length !== 1) result.failedAtMs.push(startedMs);
-  else result.slowestMs = Math.max(result.slowestMs, Date.now() - startedMs);
+  try {
+    const reply = await send(query, AbortSignal.timeout(timeoutMs));
+    if (decode(reply).answers?.length !== 1) throw new Error("the response has no answer");
+    result.slowestMs = Math.max(result.slowestMs, Date.now() - startedMs);
+  } catch (error) {
+    result.failures.push({ sentAtMs: startedMs, way: send.name, cause: String(error) });
+  }
 }
 
 async function overNewPort(query: Buffer, signal: AbortSignal): Promise<Buffer> {
