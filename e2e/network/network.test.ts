@@ -382,6 +382,12 @@ test("other nodes answer for a node that hangs, despite firewalls and a policy t
     const direct = await inPod("c1", dig("10.42.1.1"));
     assert.match(direct.stdout, /timed out/, "the policy still applies to another node's own address");
   });
+  // Without its leases, a node is as if it had stopped.
+  await whileHanging(["n1", "n3"], async () => {
+    for (const host of ["n1", "n3"])
+      await lab.mustRun(host, ["nft", "flush set ip trivet-dns serving; flush set ip trivet-dns listening"]);
+    for (let round = 0; round < 5; round++) await assertLookups((argv) => inPod("c1", argv));
+  });
   // The reused port now has a conntrack entry for one of these nodes.
   await whileHanging(["n1", "n2"], () => assertClusterDns("c1"));
   await whileHanging(["n1"], () => assertClusterDns("a1"));

@@ -6,6 +6,7 @@ import { parseKubeletVersion } from "#lib/base/version.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
 import { nodePredates } from "#kube/contracts/node-capability.ts";
 import { familyOf, filterByFamily, nthAddressInCidr, splitCidrs } from "#kube/kinds/ip-families.ts";
+import { formatCidr, parseCidr } from "#kube/kinds/ip.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { baseChain } from "#network/nftables/ruleset.ts";
@@ -32,6 +33,16 @@ export interface DnsFailover {
   peers: { ip: string; port: number }[];
   /** The statement that makes a peer's reply return through this node. */
   sourceNat: string;
+  /** Undefined without the overlay, and without a peer. */
+  relay?: Relay | undefined;
+}
+
+/** While this node's process is down, the queries of other nodes are passed on once. */
+interface Relay {
+  /** The first peer's own queries go to the second, if there is one. */
+  firstPeerCIDR: string;
+  /** The source addresses of queries that have been passed on. */
+  gatewayIPs: string[];
 }
 
 const peersMax = 8;
@@ -72,7 +83,12 @@ export function planFailover(
     return { serviceIP, gatewayIP: undefined, peers, sourceNat: `snat to ${inFamily(self.nodeIPs)}` };
   const own = nodes.find(({ metadata }) => metadata.name === self.name);
   const sourceNat = `${familySyntax[family].ip} saddr != ${inFamily(splitCidrs(self.clusterCidr))} masquerade`;
-  return { serviceIP, gatewayIP: own && gatewayOf(own), peers, sourceNat };
+  const first = peers[0] && nodes.find((node) => gatewayOf(node) === peers[0]!.ip);
+  const relay = first && {
+    firstPeerCIDR: formatCidr(parseCidr(first.spec!.podCIDR!)!),
+    gatewayIPs: nodes.flatMap((node) => gatewayOf(node) ?? []).sort(),
+  };
+  return { serviceIP, gatewayIP: own && gatewayOf(own), peers, sourceNat, relay };
 }
 
 /** Whether the Node runs Trivet, and nothing says that its DNS server is down. */
@@ -85,27 +101,40 @@ export function servesDns(node: Node): boolean {
   );
 }
 
-export function compileFailover({
-  serviceIP,
-  gatewayIP,
-  peers,
-  sourceNat,
-}: DnsFailover): Record<string, Chain> {
+export function compileFailover(failover: DnsFailover): Record<string, Chain> {
+  const { serviceIP, gatewayIP, peers, sourceNat, relay } = failover;
   const { ip } = familySyntax[familyOf(serviceIP)];
   const toPort = `meta l4proto { tcp, udp } th dport ${dnsPort}`;
   const toThisNode = `${ip} daddr { ${[serviceIP].concat(gatewayIP ?? []).join(", ")} } ${toPort}`;
-  const choices = peers.map((peer, number) => `${number} : ${peer.ip} . ${peer.port}`);
-  const toPeer = `${ip} daddr ${serviceIP} ${toPort} dnat ${ip} to numgen random mod ${peers.length} map { ${choices.join(", ")} }`;
-  // The last rule changes nothing, but keeps host ports and other DNAT rules from taking the query.
-  const nat = [...(peers.length > 0 ? [toPeer] : []), `${toThisNode} dnat to ${ip} daddr`];
-  const fromThisNode = ["tcp", "udp"].map(
-    (protocol) =>
-      `ct original ${ip} daddr ${serviceIP} meta l4proto ${protocol} ct original proto-dst ${dnsPort} ct status dnat ${sourceNat}`,
-  );
+  const [nat, postrouting]: [string[], string[]] = [[], []];
+  const translateSource = (destination: string, statement: string): void => {
+    for (const protocol of ["tcp", "udp"])
+      postrouting.push(
+        `ct original ${ip} daddr ${destination} meta l4proto ${protocol} ct original proto-dst ${dnsPort} ct status dnat ${statement}`,
+      );
+  };
+  if (peers.length > 0) {
+    const choices = peers.map((peer, number) => `${number} : ${peer.ip} . ${peer.port}`);
+    nat.push(
+      `${ip} daddr ${serviceIP} ${toPort} dnat ${ip} to numgen random mod ${peers.length} map { ${choices.join(", ")} }`,
+    );
+    translateSource(serviceIP, sourceNat);
+  }
+  if (relay !== undefined && gatewayIP !== undefined) {
+    const [first, second = first] = peers.map((peer) => peer.ip);
+    const isFirstHop = `${ip} daddr ${gatewayIP} ${toPort} ${ip} saddr != { ${relay.gatewayIPs.join(", ")} }`;
+    nat.push(
+      `${isFirstHop} ${ip} saddr ${relay.firstPeerCIDR} dnat to ${second}`,
+      `${isFirstHop} dnat to ${first}`,
+    );
+    translateSource(gatewayIP, `snat to ${gatewayIP}`);
+  }
+  // This rule changes nothing, but keeps host ports and other DNAT rules from taking the query.
+  nat.push(`${toThisNode} dnat to ${ip} daddr`);
   return {
     "dns-prerouting": baseChain("nat", "prerouting", priorities.nat + 1, nat),
     "dns-output": baseChain("nat", "output", priorities.nat + 1, nat),
-    "dns-postrouting": baseChain("nat", "postrouting", sourceNatPriority, fromThisNode),
+    "dns-postrouting": baseChain("nat", "postrouting", sourceNatPriority, postrouting),
     // A query that still has port 53 here would be refused, or would reach another DNS server of the host.
     "dns-input": baseChain("filter", "input", priorities.deliver + 1, [skipProxied, `${toThisNode} drop`]),
   };

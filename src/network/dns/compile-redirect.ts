@@ -26,6 +26,8 @@ export const leases = {
   sole: { bytes: 3, servingMs: 15_000, listeningMs: 15_000, renewMs: 2_000 },
   /** The kernel rounds a shorter timeout down to zero, which means no timeout. */
   released: { bytes: 4, servingMs: 10, listeningMs: 2_000 },
+  /** Replaces `shared` at the gateway, so that other nodes' queries wait during a stall. Their own node may be down. */
+  gateway: { bytes: 5, servingMs: 3_000, listeningMs: 10_000 },
 } as const;
 
 const udpHeaderBytes = 8;

@@ -30,8 +30,8 @@ export interface FrontendOptions {
   logger: Logger;
 }
 
-/** Queries that were sent before the lease ended get this long to arrive, and to be answered. */
-const drain = { arrivalMs: 100, answerMs: 1_000 };
+/** The sockets stay open for the queries that were sent before the lease ended. */
+const drain = { quietMs: 200, timeoutMs: 1_000 };
 /** Limits the queries that wait for the server to start. */
 const backlog = { queriesMax: 1_000, queryBytesMax: 512 };
 
@@ -50,6 +50,7 @@ export class DnsFrontend implements Component {
   /** Undefined until the Nodes are known. */
   #peerIPs: ReadonlySet<string> | undefined;
   #heartbeat: Timer | undefined;
+  #receivedQueries = 0;
   #pendingQueries = 0;
 
   /** After a restart, the kernel still has the addresses. After a boot, nothing happens until `setNetwork`. */
@@ -101,8 +102,12 @@ export class DnsFrontend implements Component {
     this.#heartbeat?.cancel();
     if (this.#listeners.size === 0) return;
     if (this.#hasFailoverRules()) this.#sendHeartbeat(leases.released);
-    await sleep(drain.arrivalMs, { clock });
-    await waitUntil(() => this.#pendingQueries === 0, { clock, timeoutMs: drain.answerMs });
+    const isQuiet = async (): Promise<boolean> => {
+      const before = this.#receivedQueries;
+      await sleep(drain.quietMs, { clock });
+      return this.#receivedQueries === before && this.#pendingQueries === 0;
+    };
+    await waitUntil(isQuiet, { clock, timeoutMs: drain.timeoutMs });
     for (const listener of this.#listeners.values()) await listener.close();
   }
 
@@ -180,12 +185,16 @@ export class DnsFrontend implements Component {
     this.#heartbeat = this.options.clock.setTimer(lease.renewMs, () => this.#renewLease());
   }
 
-  #sendHeartbeat({ bytes }: { bytes: number }): void {
-    for (const address of this.addresses()) this.#listeners.get(address)?.sendToSelf(Buffer.alloc(bytes));
+  #sendHeartbeat(lease: { bytes: number }): void {
+    for (const address of this.addresses()) {
+      const { bytes } = address === this.#gatewayIP && lease === leases.shared ? leases.gateway : lease;
+      this.#listeners.get(address)?.sendToSelf(Buffer.alloc(bytes));
+    }
   }
 
   readonly #handle: MessageHandler = (message, transport, client) => {
     if (this.#server === undefined) return this.#waitForServer(message, transport, client);
+    this.#receivedQueries++;
     const response = this.#server(message, transport, client);
     if (!(response instanceof Promise)) return response;
     this.#pendingQueries++;
