@@ -3,7 +3,7 @@ import { mkdtempDisposable, open, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { mebibyte } from "../plan/placement.ts";
-import { imageProcess } from "./images.ts";
+import { imageProcess } from "#lib/host/image-copy.ts";
 import { hostTools } from "./tools.ts";
 
 test("the written parts of a changing image are read from its snapshot, up to an unaligned end", async () => {

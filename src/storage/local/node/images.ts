@@ -4,7 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { rm, stat, truncate, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { imageProcess } from "#lib/host/image-copy.ts";
 import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import { createLoopNodes } from "#lib/host/loop-nodes.ts";
 import type { DiskMedium } from "./disks.ts";
@@ -21,13 +21,6 @@ import {
 import type { Volume } from "./volume-records.ts";
 import { checkInstalled, flushCommand } from "./tools.ts";
 import type { Tools } from "./tools.ts";
-
-export const imageProcess = [
-  process.execPath,
-  ...process.execArgv,
-  "--disable-warning=ExperimentalWarning",
-  join(import.meta.dirname, "image-process.ts"),
-];
 
 export function createImageMedium(tools: Tools): DiskMedium {
   const deviceInUse = (volume: Volume): Promise<string | undefined> => loopDeviceOf(tools, volume);

@@ -8,7 +8,8 @@ import { mebibyte } from "../plan/placement.ts";
 import type { NodeHooks } from "../replication-hooks.ts";
 import type { DiskMedium } from "./disks.ts";
 import { imageOf, scratchFileOf } from "./image-files.ts";
-import { createImageMedium, imageProcess } from "./images.ts";
+import { imageProcess } from "#lib/host/image-copy.ts";
+import { createImageMedium } from "./images.ts";
 import type { Tools } from "./tools.ts";
 import type { Volume } from "./volume-records.ts";
 

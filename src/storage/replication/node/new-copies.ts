@@ -4,7 +4,7 @@ import { stat, truncate } from "node:fs/promises";
 import { assert } from "#lib/base/assert.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { imageOf, preallocate } from "#storage/local/node/image-files.ts";
-import { imageProcess } from "#storage/local/node/images.ts";
+import { imageProcess } from "#lib/host/image-copy.ts";
 import { hostTools } from "#storage/local/node/tools.ts";
 import type { Volume } from "#storage/local/node/volume-records.ts";
 import type { CopyTemplate } from "#storage/local/plan/calls.ts";
