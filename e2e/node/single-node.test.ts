@@ -607,6 +607,27 @@ describe("one node", { skip }, () => {
     await kubectl.ok(["delete", "pod", "survivor"]);
   });
 
+  test("pause freezes the pods, and resume continues them", async () => {
+    const script = "while :; do echo >> /host/ticks; sleep 0.05; done";
+    const volumes = [{ name: "host", hostPath: { path: home } }];
+    const container = { command: ["sh", "-c", script], volumeMounts: [{ name: "host", mountPath: "/host" }] };
+    await kubectl.apply(pod("ticking", { volumes, restartPolicy: "Never" }, container));
+    const ticks = () => statSync(join(home, "ticks"), { throwIfNoEntry: false })?.size ?? 0;
+    await waitFor("a tick", () => ticks() > 0);
+    const paused = await trivet("pause");
+    assert.equal(paused.code, 0, paused.stderr);
+    const frozenAt = ticks();
+    assert.match((await kubectl.run(["get", "pods"])).stderr, /the cluster is paused/);
+    assert.match((await trivet("status")).stdout, /the cluster is paused/);
+    assert.match((await trivet("upgrade", "--force")).stderr, /the cluster is paused/);
+    assert.equal(ticks(), frozenAt);
+    const resumed = await trivet("resume");
+    assert.equal(resumed.code, 0, resumed.stderr);
+    await waitFor("another tick", () => ticks() > frozenAt);
+    await kubectl.ok(["exec", "ticking", "--", "true"]);
+    await kubectl.ok(["delete", "pod", "ticking", "--wait=false"]);
+  });
+
   test("containerd has its standard paths", (t) => checkStandardContainerd(t, kubectl, dataDir));
 
   test("users log in at an identity provider", needsCurrentKubectl, (t) =>

@@ -83,6 +83,8 @@ const groups: Readonly<Record<string, readonly string[]>> = {
   "This node:": [
     "start",
     "stop",
+    "pause",
+    "resume",
     "shutdown",
     "stop-pods",
     "restart",

@@ -36,6 +36,7 @@ const listeners: Record<string, { test: string } | { open: string }> = {
   "ops/images/push-receiver.ts": {
     open: "loopback, during a load; only an image with the expected ID is taken",
   },
+  "ops/service/pause-notice-process.ts": { open: "only says that the cluster is paused" },
   "ops/service/preflight.ts": { open: "tests whether a port is free" },
   "ops/status/compose-status.ts": { open: "a Unix socket in the data directory" },
   "test-cluster/envtest/etcd-main.ts": {

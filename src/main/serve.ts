@@ -13,8 +13,10 @@ import {
   renewalSignal,
   shutdownSignal,
   stopTimeoutMs,
+  withdrawalSignal,
   writePidFile,
 } from "#ops/service/process-control.ts";
+import { isPaused } from "#ops/service/pause-mark.ts";
 import { requireNotSuperseded } from "#ops/service/superseded.ts";
 import { defaultAddresses } from "#ops/service/host-addresses.ts";
 import { needsHost, recordOwner, requireFreeHost } from "#ops/service/host-owner.ts";
@@ -55,6 +57,8 @@ export async function serve(options: ServeOptions): Promise<void> {
   ensurePrivateDirectory(options.dataDir);
   if (findNode(options.dataDir) !== undefined)
     throw new Error(`a node is already running in ${options.dataDir}: stop it with "trivet stop"`);
+  if (isPaused(options.dataDir))
+    await (await import("#ops/service/paused-node.ts")).endPause(options.dataDir);
   const logger = createLogger("node");
   const reserve = new DiskReserve(options.dataDir, logger);
   try {
@@ -81,6 +85,7 @@ export async function serve(options: ServeOptions): Promise<void> {
   // With fencing, a watchdog resets this host if it fails to stop its pods after losing contact with the cluster. The
   // previous process may have left the watchdog armed, so resume fencing before any step that may block.
   const fencing = await NodeFencing.resume(options.dataDir, logger);
+  process.on(withdrawalSignal, () => void fencing.detach());
   bypassProxyForCluster(identity.settings);
   collectWhenIdle();
   startLogRotation(options.dataDir, logger);

@@ -21,6 +21,12 @@ export function addNodeCommands(program: Command, context: CommandContext): void
   dataDir(program.command("stop-pods").description("gracefully terminate the pods of a stopped node")).action(
     async (flags) => (await import("./actions.ts")).stopPodsCommand(context, flags),
   );
+  dataDir(program.command("pause"))
+    .description("stop a single-node cluster and freeze its pods, so that it uses no CPU")
+    .action(async (flags) => (await import("./pause.ts")).pauseCommand(context, flags));
+  dataDir(program.command("resume").description("continue a paused cluster and wait until it is Ready"))
+    .addOption(timeout())
+    .action(async (flags) => (await import("./pause.ts")).resumeCommand(context, flags));
   // Disarms the watchdog of a stopped node. Start scripts and supervisors of other releases call this command by name.
   dataDir(program.command("stand-down", { hidden: true })).action(async (flags) =>
     (await import("./actions.ts")).disarmFencingCommand(context, flags),

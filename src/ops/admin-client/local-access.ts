@@ -5,6 +5,7 @@ import type { HttpsTransportOptions } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { ownKubeconfigPath } from "#cluster/state/api-servers.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
+import { requireNotPaused } from "#ops/service/pause-mark.ts";
 
 /**
  * The transport's default timeouts are short, to fail over from a dead host. Here there is no other server to try, and
@@ -13,6 +14,7 @@ import { readIdentity } from "#cluster/state/identity.ts";
 export const localNodeTimeouts = { connectTimeoutMs: 15_000, pingIntervalMs: 15_000 } as const;
 
 export function readAdminAccess(dataDir: string): HttpsTransportOptions {
+  requireNotPaused(dataDir);
   const path = ownKubeconfigPath(dataDir);
   if (!existsSync(path)) throw missingKubeconfigError(dataDir);
   return readKubeconfig(path).transport;

@@ -10,6 +10,7 @@ import type { ApiClient } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { readIssuedKeys } from "#cluster/pki/issued-keys.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
+import { requireNotPaused } from "#ops/service/pause-mark.ts";
 import { findNode } from "#ops/service/process-control.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import { localNodeTimeouts, noNodeMessage, readAdminAccess, wrongRoleMessage } from "./local-access.ts";
@@ -32,6 +33,7 @@ export function requireControlPlane(dataDir: string): void {
 
 export function requireRunningNode(dataDir: string): void {
   requireNode(dataDir);
+  requireNotPaused(dataDir);
   if (findNode(dataDir) === undefined)
     throw new Error(`the node is not running: start it with "trivet start"`);
 }

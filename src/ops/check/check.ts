@@ -12,6 +12,7 @@ import { failure } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { findNode, isStarted, serviceManagerOf } from "#ops/service/process-control.ts";
 import { hostRangeProblems } from "#ops/service/range-checks.ts";
+import { isPaused } from "#ops/service/pause-mark.ts";
 import { newNode, readSettingsInput } from "#ops/setup/settings-input.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import { readinessProblem, sandboxProblem } from "#ops/status/readiness.ts";
@@ -45,7 +46,7 @@ export async function* runChecks(options: CheckOptions): AsyncGenerator<CheckRes
   if (role !== "witness") yield* await attempt("platform", checkPodRequirements(dataDir, settings.cni));
   yield* await attempt("environment", checkEnvironment());
   yield* await attempt("free-space", checkFreeSpace(dataDir));
-  if (!isStarted(dataDir))
+  if (!isStarted(dataDir) && !isPaused(dataDir))
     yield* await attempt("ports", checkFreePorts(role === "witness" ? { peer: ports.peer } : ports));
   if (role !== "witness")
     yield* await attempt(

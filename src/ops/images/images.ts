@@ -12,6 +12,7 @@ import { snapshotterOf } from "#node/kubelet/containerd/snapshotter.ts";
 import { imagesCommand, removeName } from "#node/kubelet/images/ctr.ts";
 import { fullImageName } from "#node/kubelet/plan/image-policy.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
+import { requireNotPaused } from "#ops/service/pause-mark.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { removeShared, shareImages, notifyKubelet } from "./shared-images.ts";
@@ -98,6 +99,7 @@ export async function removeImages(dataDir: string, names: string[]): Promise<vo
 }
 
 export function requireContainerdSocket(dataDir: string): string {
+  requireNotPaused(dataDir);
   const socket = nodePaths(dataDir).containerdSocket;
   if (existsSync(socket)) return socket;
   if (requireNode(dataDir).role === "witness")

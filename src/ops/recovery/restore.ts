@@ -25,6 +25,8 @@ import { keysClient } from "#ops/keys/keys-client.ts";
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { parseNewAddress } from "#ops/setup/address-change.ts";
 import { requireFreeHost } from "#ops/service/host-owner.ts";
+import { isPaused } from "#ops/service/pause-mark.ts";
+import { endPause } from "#ops/service/paused-node.ts";
 import { isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
 import { requireUsableRanges } from "#ops/setup/host-ranges.ts";
@@ -79,6 +81,7 @@ export async function restoreCluster(
       await context.progress.step("stopping the node (containers keep running)", () =>
         stopNode(options.dataDir, stopTimeoutMs),
       );
+    await endPause(options.dataDir);
     await requireFreePorts(node.ports);
   } catch (error) {
     abortRestore(options.dataDir);
@@ -115,8 +118,8 @@ async function checkRestore(
     (settings.clusterCidr !== current?.clusterCidr || settings.serviceCidr !== current.serviceCidr)
   )
     requireUsableRanges(settings);
-  // A running node frees its ports when it is stopped.
-  if (!isStarted(options.dataDir)) await requireFreePorts(node.ports);
+  // A running or paused node frees its ports when it is stopped.
+  if (!isStarted(options.dataDir) && !isPaused(options.dataDir)) await requireFreePorts(node.ports);
   return checkHost(context, options.dataDir);
 }
 

@@ -36,6 +36,8 @@ const nodeEntries = new Set([
   "migration",
   "node-settings.json",
   "node.json",
+  "pause-notice.pid",
+  "paused",
   "peers.json",
   "pki",
   "pod-logs",

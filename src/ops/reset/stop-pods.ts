@@ -25,6 +25,7 @@ import { removeWithMounts, unmountInside } from "#node/volumes/mounts.ts";
 import { detachVolumes } from "#node/volumes/cleanup.ts";
 import { startContainerRuntime } from "#ops/service/container-runtime.ts";
 import { StandardContainerdPaths } from "#ops/service/containerd-paths.ts";
+import { thawPods } from "#ops/service/paused-node.ts";
 import { createLogger } from "#lib/host/logger.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
@@ -53,6 +54,7 @@ export async function stopPods(
   addons: AddonTeardown,
   report: Report,
 ): Promise<void> {
+  await thawPods(dataDir);
   await addons.withoutFrozenCopies(dataDir, () => stopAndUnmount(dataDir, mode, addons, report));
   // Once the network is down, an unmount would freeze, and the peers would have to wait for a timeout.
   if (mode === "graceful")

@@ -20,6 +20,11 @@ import { unitName } from "./systemd-units.ts";
 export const renewalSignal = "SIGUSR2";
 /** Announces a host shutdown. The node terminates its pods and then exits. */
 export const shutdownSignal = "SIGPWR";
+/**
+ * Makes a node withdraw from fencing, as the first step of a stop. A withdrawal needs a quorum, so when a whole cluster
+ * stops, all nodes must withdraw before the first one exits. Nodes before capability 5 ignore the signal.
+ */
+export const withdrawalSignal = "SIGURG";
 /** How long a node may take to stop gracefully. */
 export const stopTimeoutMs = 30_000;
 

@@ -4,6 +4,7 @@ import { clockProblem, fullDiskProblem, missingAddressHint } from "./host-proble
 import * as v from "valibot";
 import { exitCodes } from "#lib/base/errors.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
+import { isPaused, pausedMessage } from "./pause-mark.ts";
 import { serviceManagerOf, readRestarts, runState } from "./process-control.ts";
 
 /** The `restarts` field of the status report. */
@@ -36,6 +37,7 @@ export function restartsLine({ count, exitCode, time }: RecentRestarts): string 
 
 /** Returns why the node is not responding. */
 export function explainUnresponsive(dataDir: string): string {
+  if (isPaused(dataDir)) return pausedMessage;
   const state = runState(dataDir);
   switch (state.phase) {
     case "stopped":

@@ -19,6 +19,7 @@ import {
   stopNode,
   stopTimeoutMs,
 } from "#ops/service/process-control.ts";
+import { endPause } from "#ops/service/paused-node.ts";
 import { requireNotSuperseded } from "#ops/service/superseded.ts";
 import { runBestEffort } from "#lib/async/progress.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
@@ -172,6 +173,7 @@ export async function startAndWait(
     await execute(context.launcher, ["--compile", "--data-dir", options.dataDir], { timeoutMs: Infinity });
     return "done";
   });
+  await endPause(options.dataDir);
   await context.progress.step("node", () =>
     startNode(options.dataDir, context.launcher) === "running"
       ? "already running"

@@ -25,6 +25,7 @@ import { ignoredFlagWarnings } from "./ignored-flags.ts";
 import { findNode, isStarted, stopNode, stopTimeoutMs } from "#ops/service/process-control.ts";
 import { needsHost, requireFreeHost } from "#ops/service/host-owner.ts";
 import { requireFreePort } from "#ops/service/preflight.ts";
+import { isPaused } from "#ops/service/pause-mark.ts";
 import { requireNotSuperseded } from "#ops/service/superseded.ts";
 import { checkPki } from "#cluster/pki/pki.ts";
 import { readinessProblem } from "#ops/status/readiness.ts";
@@ -187,7 +188,7 @@ async function checkStart(
   const needsSpace = hasChanges || state === "creating";
   const packages = role === "witness" ? undefined : await checkHost(context, dataDir, { needsSpace });
   if (settings.wireguard) await checkWireGuard(context);
-  if (!isStarted(dataDir)) await requireOwnPortsFree(role, ports);
+  if (!isStarted(dataDir) && !isPaused(dataDir)) await requireOwnPortsFree(role, ports);
   requireNotSuperseded(dataDir);
   if (start) checkPki(dataDir, role);
   return packages;

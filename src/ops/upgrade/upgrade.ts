@@ -21,6 +21,7 @@ import { policySchema } from "#ops/backup/policy.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { secrets } from "#kube/kinds/resources.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
+import { requireNotPaused } from "#ops/service/pause-mark.ts";
 import { emptyClusterView, openClusterView } from "./cluster-view.ts";
 import { addsGuards, checkCluster, checkNode } from "./old-releases/guard-check.ts";
 import { ingressRisks } from "./old-releases/ingress-check.ts";
@@ -77,6 +78,7 @@ export class Upgrade {
   constructor(options: UpgradeOptions) {
     this.#options = options;
     const { name, role } = (this.#identity = requireNode(options.dataDir));
+    requireNotPaused(options.dataDir);
     if (options.isCluster && role !== "control-plane")
       throw new Error(`${name} is a ${role}: run "trivet upgrade --cluster" on a control-plane node`);
   }
