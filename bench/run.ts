@@ -4,7 +4,7 @@
  * `--runs N` repeats each benchmark, and then prints the medians of its tables.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
  * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
- * `sizing` and `soak`, which takes two hours.
+ * `snapshot`, `sizing` and `soak`, which takes two hours.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
@@ -67,6 +67,7 @@ const all = [
   "mdns",
   "agent",
   "reboot",
+  "snapshot",
   "services",
   "dns",
   "dns-failover",
@@ -90,6 +91,7 @@ const needsTestHost = [
   "migrate",
   "dashboard",
   "ingress",
+  "snapshot",
   "idle",
   "upgrade",
   "addresses",

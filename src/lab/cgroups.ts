@@ -8,6 +8,7 @@ import { mkdir, rmdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { waitUntil } from "#lib/async/wait.ts";
 import { hasCode, ignoreErrorCodes } from "#lib/base/errors.ts";
+import { thawCgroup } from "#lib/host/freezer.ts";
 import { sendSignal } from "#lib/host/processes.ts";
 
 export interface Hierarchy {
@@ -34,8 +35,13 @@ export function cgroupHierarchies(mounts = readFileSync("/proc/self/mounts", "ut
   return found;
 }
 
+/** Returns the path within each hierarchy. */
+export function cgroupOf(labId: string, host: string): string {
+  return join(`trivet-${labId}`, host);
+}
+
 export function hostCgroups(labId: string, host: string): string[] {
-  return cgroupHierarchies().map(({ mountPoint }) => join(mountPoint, `trivet-${labId}`, host));
+  return cgroupHierarchies().map(({ mountPoint }) => join(mountPoint, cgroupOf(labId, host)));
 }
 
 /**
@@ -99,6 +105,8 @@ export async function killCgroups(labId: string, name: string): Promise<void> {
     () => {
       // A process outside this PID namespace is listed as 0, which kill(2) would take for the caller's process group.
       for (const pid of processesOf(labId, name)) if (pid > 0) sendSignal(pid, "SIGKILL");
+      // With cgroup v1, a frozen process dies only when it is thawed.
+      thawCgroup(cgroupOf(labId, name));
       return processesOf(labId, name).length === 0;
     },
     { timeoutMs: 20_000 },

@@ -11,7 +11,7 @@ import { startProcess } from "#lib/host/subprocess.ts";
 import { createCgroups, hostCgroups, killCgroups, processesOf } from "./cgroups.ts";
 import type { LabState } from "./state.ts";
 
-export type Daemon = "internet" | "ports";
+export type Daemon = "internet" | "notice" | "ports";
 
 /** When a daemon is ready, it writes to this file descriptor and closes it. */
 export const readyFd = 3;

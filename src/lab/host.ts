@@ -28,6 +28,7 @@ import { gatewayOf } from "./layout.ts";
 import { labCommand } from "./names.ts";
 import { childrenOf, identifyProcess, isAlive, signal, waitForExit } from "./processes.ts";
 import type { ProcessId } from "./processes.ts";
+import { isPaused, pausedMessage } from "./state.ts";
 import type { HostState, LabState, ServiceState } from "./state.ts";
 import { createWatchdogPipeScript, startWatchdog } from "./watchdog.ts";
 
@@ -199,6 +200,7 @@ async function detachImages(disk: string): Promise<void> {
 
 /** Returns a command line that joins the host's cgroups, enters its namespaces, and runs `argv`. */
 function nsenterCommand(lab: LabState, host: HostState, argv: readonly string[]): string[] {
+  if (isPaused(lab)) throw new Error(pausedMessage(lab));
   if (!isAlive(host.init))
     throw new Error(`host ${host.name} is off; start it with \`${labCommand(lab.dir, "start", host.name)}\``);
   const join = joinableCgroups(lab.id, host.name).map((path) => `echo $$ > '${path}/cgroup.procs'`);

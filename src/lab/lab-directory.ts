@@ -8,7 +8,7 @@ import { join } from "node:path";
 
 export const stateName = "lab.json";
 export const locksName = "lab.locks";
-const contents = ["hosts", "disks", "logs", "switch.log", "switch.sock", "watchdog.log"];
+const contents = ["hosts", "disks", "logs", "snapshots", "switch.log", "switch.sock", "watchdog.log"];
 const stateFiles = [locksName, "lab.lock", `${stateName}.new`, stateName];
 
 /** Throws if a new lab would take over, and later delete, a file that already exists. */

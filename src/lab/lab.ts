@@ -337,13 +337,14 @@ export class Lab {
       this.#refreshNodeProcess(host);
       const process = host.services[nodeService]?.process;
       const running = isAlive(process);
+      const paused = host.paused || this.#state.pause !== undefined;
       const { cuts } = this.#state.faults;
       const cutOff = cuts.filter((cut) => cut.includes(host.name)).flat();
       return {
         name: host.name,
         address: host.address,
         role: host.role,
-        state: !isAlive(host.init) ? "off" : host.paused ? "paused" : running ? "running" : "stopped",
+        state: !isAlive(host.init) ? "off" : paused ? "paused" : running ? "running" : "stopped",
         pid: running ? process.pid : undefined,
         processes: processesOf(this.#state.id, host.name).length,
         cutOffFrom: [...new Set(cutOff)].filter((other) => other !== host.name),

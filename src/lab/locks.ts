@@ -16,6 +16,11 @@ export function removedLabError(dir: string): Error {
   return new Error(`the lab in ${dir} was removed by another command`);
 }
 
+/** Held for all of a pause, a resume or an operation on snapshots, each of which takes the next lock several times. */
+export function lockPause(dir: string): Promise<AsyncDisposable> {
+  return lockName(dir, "pause");
+}
+
 /** Exclusive while a lab is created or removed, and shared while it is changed. An exclusive lock creates `dir`. */
 export async function lockLab(dir: string, mode: LockMode): Promise<AsyncDisposable> {
   for (;;) {

@@ -6,7 +6,7 @@ import { installContexts } from "./contexts.ts";
 import { nodeService } from "./lab.ts";
 import type { Lab } from "./lab.ts";
 
-type StartOptions = Pick<LabUpOptions, "program" | "progress" | "timeoutSeconds">;
+export type StartOptions = Pick<LabUpOptions, "program" | "progress" | "timeoutSeconds">;
 
 /** Stops the nodes gracefully, and then kills their containers. A node that does not stop in time is killed too. */
 export async function stopLab(lab: Lab, progress: (message: string) => void = () => {}): Promise<void> {
@@ -14,7 +14,7 @@ export async function stopLab(lab: Lab, progress: (message: string) => void = ()
   await Promise.all(
     running.map(({ name }) => lab.stop(name).catch((error: unknown) => progress(errorMessage(error)))),
   );
-  await lab.powerOffAll();
+  await lab.powerOffAll(async (state) => void delete state.pause);
 }
 
 /**
@@ -37,7 +37,7 @@ export async function startLab(lab: Lab, options: StartOptions): Promise<void> {
 }
 
 /** Lets every step finish, so that a failure leaves no host half started. */
-async function allOrFirstError(steps: Promise<void>[]): Promise<void> {
+export async function allOrFirstError(steps: Promise<void>[]): Promise<void> {
   await Promise.allSettled(steps);
   await Promise.all(steps);
 }

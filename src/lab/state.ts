@@ -10,6 +10,7 @@ import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 
 import { stateName } from "./lab-directory.ts";
 import { lockState, removedLabError } from "./locks.ts";
+import { labCommand } from "./names.ts";
 
 const processId = v.object({ pid: v.number(), startTicks: v.number(), bootId: v.exactOptional(v.string()) });
 
@@ -66,7 +67,15 @@ const faultState = v.object({
 });
 export type FaultState = v.InferOutput<typeof faultState>;
 
-const labState = v.object({
+/** What a resume brings back. */
+const pause = v.object({
+  poweredOn: v.array(v.string()),
+  /** The hosts whose node was running. */
+  running: v.array(v.string()),
+});
+export type Pause = v.InferOutput<typeof pause>;
+
+export const labState = v.object({
   version: v.literal(1),
   /** Used in the names of the switch's namespace, the machine's network device and the cgroups. */
   id: v.string(),
@@ -94,6 +103,10 @@ const labState = v.object({
   kubeconfigOwners: v.exactOptional(
     v.array(v.object({ uid: v.number(), gid: v.number(), home: v.string() })),
   ),
+  /** Present while the whole lab is paused. */
+  pause: v.exactOptional(pause),
+  /** The snapshot that is replacing the hosts' disks. Until that has finished, they are unusable. */
+  restoring: v.exactOptional(v.string()),
   /** The mount points that the lab created on the machine. */
   madePaths: v.array(v.string()),
 });
@@ -105,14 +118,37 @@ export async function loadState(dir: string): Promise<LabState | undefined> {
   return text === undefined ? undefined : parseJson(labState, text, path);
 }
 
+/** Like `loadState`, for a lab that existed when the command started. */
+export async function requireState(dir: string): Promise<LabState> {
+  const state = await loadState(dir);
+  if (state === undefined) throw removedLabError(dir);
+  return state;
+}
+
+export function isPaused({ pause, restoring }: LabState): boolean {
+  return pause !== undefined || restoring !== undefined;
+}
+
+export function pausedMessage({ dir, restoring }: LabState): string {
+  const command = `"trivet ${labCommand(dir, "resume")}"`;
+  return restoring === undefined
+    ? `the lab is paused: resume it with ${command}`
+    : `the restore of snapshot ${restoring} is unfinished: finish it with ${command}`;
+}
+
 export async function saveState(state: LabState): Promise<void> {
   const text = `${JSON.stringify(state, null, 2)}\n`;
   await writeFileAtomic(join(state.dir, stateName), text, { mode: 0o644, directoryMode: 0o755 });
 }
 
-/** Updates a host in place with what other commands have saved. The caller must hold its lock. */
+/**
+ * Updates a host in place with what other commands have saved, in order to change it. The caller must hold its lock.
+ * Rejects while the lab is paused.
+ */
 export async function reloadHost(state: LabState, host: HostState): Promise<void> {
-  const saved = (await loadState(state.dir))?.hosts.find(({ name }) => name === host.name);
+  const latest = await requireState(state.dir);
+  if (isPaused(latest)) throw new Error(pausedMessage(latest));
+  const saved = latest.hosts.find(({ name }) => name === host.name);
   if (saved === undefined) throw removedLabError(state.dir);
   delete host.init;
   delete host.needsRemount;
@@ -134,8 +170,7 @@ export async function updateState<T>(
   change: (latest: LabState) => T | Promise<T>,
 ): Promise<T> {
   await using _lock = await lockState(state.dir);
-  const latest = await loadState(state.dir);
-  if (latest === undefined) throw removedLabError(state.dir);
+  const latest = await requireState(state.dir);
   try {
     return await change(latest);
   } finally {

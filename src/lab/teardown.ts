@@ -4,6 +4,7 @@ import { dirname } from "node:path";
 import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import { removeCgroups } from "./cgroups.ts";
 import { removeContexts } from "./contexts.ts";
+import { stopDaemon } from "./daemons.ts";
 import { remountDisk, unmountDisk } from "./disk.ts";
 import { pathOnMachine, powerOff } from "./host.ts";
 import { disconnectInternet } from "./internet.ts";
@@ -20,6 +21,7 @@ import { removeSwitch, unplug } from "./switch.ts";
 export async function powerOffLab(lab: LabState): Promise<void> {
   const failures: unknown[] = [];
   const attempt = (step: () => Promise<unknown>) => step().catch((error: unknown) => failures.push(error));
+  await attempt(() => stopDaemon(lab, "notice"));
   await attempt(() => closePorts(lab));
   await attempt(() => disconnectInternet(lab));
   for (const host of lab.hosts) {

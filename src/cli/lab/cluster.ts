@@ -4,6 +4,7 @@
  */
 import { parseSetting } from "#ops/config/sources.ts";
 import { labAddNode, labDown, labUp, trivetProgram } from "#lab/cluster.ts";
+import { openLab } from "#lab/lab.ts";
 import type { HostStatus, Lab } from "#lab/lab.ts";
 import { defaultLabDir, labCommand, labNameOf } from "#lab/names.ts";
 import { formatPublishedPort, parsePublishedPort } from "#lab/published-ports.ts";
@@ -95,7 +96,10 @@ export async function labStartCommand(
 ): Promise<void> {
   if (node !== undefined) return lab.start(node).then(() => lab.connect());
   const progress = (message: string): void => context.progress.line(message);
-  await startLab(lab, { program: trivetProgram([context.launcher]), timeoutSeconds, progress });
+  const options = { program: trivetProgram([context.launcher]), timeoutSeconds, progress };
+  const { resumeLab } = await import("#lab/snapshots/snapshots.ts");
+  const wasPaused = await resumeLab(lab.dir, options);
+  await startLab(wasPaused ? await openLab(lab.dir) : lab, options);
 }
 
 export async function labStopCommand(

@@ -21,6 +21,8 @@ export function addLabCommands(program: Command, context: CommandContext): void 
     .description("run multi-node test clusters on this host and inject faults");
   addLifecycleCommands(lab, context);
   addPortCommands(lab, context);
+  addPauseCommands(lab, context);
+  addSnapshotCommands(lab, context);
   addFaultCommands(lab, context);
   addWorkloadCommands(lab, context);
   for (const command of lab.commands) if (command.name() !== "list") addNameOption(command);
@@ -88,7 +90,7 @@ function addLifecycleCommands(lab: Command, context: CommandContext): void {
     });
   lab
     .command("down")
-    .description("remove the lab and all its data")
+    .description("remove the lab with all its data and snapshots")
     .action(async (flags) => {
       requireLabRoot();
       await (await import("./cluster.ts")).labDownCommand(context, await selectedLabDir(flags));
@@ -109,6 +111,59 @@ function addPortCommands(lab: Command, context: CommandContext): void {
     .argument("<ports...>", "the local ports")
     .action(async (ports, flags) =>
       (await import("./ports.ts")).unpublishCommand(context, await openLab(flags), ports),
+    );
+}
+
+function addPauseCommands(lab: Command, context: CommandContext): void {
+  lab
+    .command("pause [node]")
+    .description("pause the whole lab so that it uses no CPU, or suspend a node's processes (SIGSTOP)")
+    .option("--machine", "also drop the node's network traffic, like a paused VM")
+    .action(async (node, flags) => {
+      const selected = await openLab(flags);
+      if (node !== undefined) return selected.pause(node, { machine: flags.machine === true });
+      if (flags.machine) throw new Error("--machine needs the name of a node");
+      await (await import("./snapshots.ts")).labPauseCommand(context, selected);
+    });
+  lab
+    .command("resume [node]")
+    .description("resume the paused lab, or a paused node")
+    .addOption(timeout("how long to wait for the nodes of the whole lab"))
+    .action(async (node, flags) => {
+      const selected = await openLab(flags);
+      if (node !== undefined) return selected.resume(node);
+      await (await import("./snapshots.ts")).labResumeCommand(context, selected, flags);
+    });
+}
+
+function addSnapshotCommands(lab: Command, context: CommandContext): void {
+  const actions = () => import("./snapshots.ts");
+  lab
+    .command("snapshot <snapshot>")
+    .description("save the whole lab with its volumes and images")
+    .addOption(timeout("how long to wait for the nodes afterwards"))
+    .action(async (name, flags) =>
+      (await actions()).snapshotCommand(context, await openLab(flags), name, flags),
+    );
+  lab
+    .command("snapshots")
+    .description("list the lab's snapshots")
+    .addOption(formatOption(["pretty", "json"]))
+    .action(async (flags) =>
+      (await actions()).listSnapshotsCommand(context, await openLab(flags), flags.format),
+    );
+  lab
+    .command("restore <snapshot>")
+    .description("return the lab to a snapshot, and discard its current state")
+    .addOption(timeout("how long to wait for the nodes and their pods"))
+    .action(async (name, flags) =>
+      (await actions()).restoreCommand(context, await openLab(flags), name, flags),
+    );
+  lab
+    .command("delete-snapshot <snapshot>")
+    .description("delete a snapshot")
+    .action(async (name, flags) =>
+      (await actions()).deleteSnapshotCommand(context, await openLab(flags), name),
     );
 }
 
@@ -141,15 +196,6 @@ function addFaultCommands(lab: Command, context: CommandContext): void {
     .action(async (node, flags) =>
       (await import("./cluster.ts")).labStopCommand(context, await openLab(flags), node),
     );
-  lab
-    .command("pause <node>")
-    .description("suspend a node's processes (SIGSTOP)")
-    .option("--machine", "also drop the node's network traffic, like a paused VM")
-    .action(async (node, flags) => (await openLab(flags)).pause(node, { machine: flags.machine === true }));
-  lab
-    .command("resume <node>")
-    .description("resume a paused node")
-    .action(async (node, flags) => (await openLab(flags)).resume(node));
   lab
     .command("partition <node>")
     .description("isolate a node from the other nodes")

@@ -6,9 +6,12 @@ const checkStatus = 'see "trivet status"';
 /** Maps each message to its commands. */
 export const interruptions: Readonly<Record<string, string>> = {
   [`a node that was already started keeps starting in the background; ${repeat}`]:
-    "up, join, start, restart, update-programs, microk8s start, microk8s join",
+    "up, join, start, resume, restart, update-programs, microk8s start, microk8s join",
   [`a node that was told to stop still stops, but its containers may keep running; ${repeat}`]:
     "stop, shutdown, stop-pods, stand-down, retire-nodes, microk8s stop, lab stop",
+  [`the cluster may be partly paused; ${repeat}, or else "trivet resume"`]: "pause",
+  'the lab may be paused or stopped; "trivet lab start" brings it back, and finishes a restore that has changed its disks':
+    "lab pause, lab resume, lab snapshot, lab restore",
   [`nothing continues, and what was removed so far stays removed; ${repeat}`]:
     "reset, volumes remove, volumes purge, backups delete, images remove, registry remove, registry purge, microk8s reset, lab down, lab unpublish",
   [`the node may already have left the cluster; ${repeat}, or else "trivet reset --keep-volumes"`]:
