@@ -117,6 +117,7 @@ const { values, positionals } = parseArgs({
     lab: { type: "boolean" },
     seconds: { type: "string" },
     rounds: { type: "string" },
+    nodes: { type: "string" },
     runs: { type: "string" },
     bytes: { type: "string" },
     worker: { type: "boolean" },

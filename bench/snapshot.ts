@@ -3,7 +3,7 @@
  * with 32 MiB of data, and every node has an image of 256 MiB with 10,000 files. A restore counts until the command has
  * exited and every pod is ready in a new container.
  *
- *     npm run bench -- snapshot [--quick]
+ *     npm run bench -- snapshot [--quick] [--nodes N] [--rounds N]
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -18,13 +18,16 @@ import { TestLab } from "../e2e/harness/lab.ts";
 import { logProgress } from "./datastore/options.ts";
 import { printTable } from "./table.ts";
 
-const { values } = parseArgs({ options: { quick: { type: "boolean" } }, strict: false });
-const rounds = values.quick ? 1 : 5;
+const { values } = parseArgs({
+  options: { quick: { type: "boolean" }, nodes: { type: "string" }, rounds: { type: "string" } },
+  strict: false,
+});
+const rounds = Number(values.rounds ?? (values.quick ? 1 : 5));
 const podCount = 10;
 
 const timesMs = new Map<string, number[]>();
 try {
-  const lab = await TestLab.up(3);
+  const lab = await TestLab.up(Number(values.nodes ?? 3));
   await importLargeImage(lab);
   await lab.kubectl.waitForServiceAccount();
   await lab.kubectl.apply(...Array.from({ length: podCount }, (_, number) => podManifest(number)));
