@@ -15,6 +15,7 @@ import { addMigrateCommand } from "./migrate/commands.ts";
 import { addNodeCommands } from "./node/commands.ts";
 import { addPackageCommands } from "./package/commands.ts";
 import { addVolumeCommands } from "./volumes/commands.ts";
+import { addRebootCommands } from "./reboot/commands.ts";
 import { addRegistryCommands } from "./registry/commands.ts";
 import { rootCommand } from "./run.ts";
 import { addSettingsCommands } from "./settings/commands.ts";
@@ -42,6 +43,7 @@ export function createProgram(context: CommandContext): Command {
   addHistoryCommands(program, context);
   addEncryptionCommands(program, context);
   addUpgradeCommands(program, context);
+  addRebootCommands(program, context);
   addMigrateCommand(program, context);
   addToolCommands(program, context);
   addBackupCommands(program, context);
@@ -79,6 +81,7 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "encryption",
     "rotate-keys",
     "upgrade",
+    "reboot",
   ],
   "This node:": [
     "start",

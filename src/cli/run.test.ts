@@ -149,7 +149,7 @@ test("every command says what continues after Ctrl-C, unless nothing can", () =>
   const handlesTheSignal = /\b(upgrade|serve|test-cluster|kubectl|helm|ctr|lab (drill|hollow|exec))$/;
   const takesOneStep = /\b(add-node|certs|group \w+|credentials|dashboard-proxy|lab [\w-]+)$/;
   const isInternal =
-    /^(upgrade-(step|move)|fetch-tool|link-commands|images list-layers|stop-idle-containerd)$/;
+    /^(upgrade-(step|move)|reboot-driver|fetch-tool|link-commands|images list-layers|stop-idle-containerd)$/;
   const silent = paths.filter((path) => interruptionOf(path) === undefined);
   const exemptions = [onlyReads, handlesTheSignal, takesOneStep, isInternal];
   assert.deepEqual(

@@ -27,6 +27,7 @@ import type { Credentials, Probe } from "#lib/testing/probes.test-support.ts";
 import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import type { ControlPlaneContext } from "./components/context.ts";
 import { startControllers } from "./components/controllers.ts";
+import { startReboots } from "./components/reboots.ts";
 import { openDatastore } from "./components/datastore.ts";
 import { startControlPlane } from "./roles/control-plane.ts";
 import { sourceFilesWith } from "./source-files.test-support.ts";
@@ -76,6 +77,7 @@ const expectedAccess = {
   "GET,POST /trivet/v1/keys": administrator,
   "GET /trivet/v1/machines": administrator,
   "GET,DELETE /trivet/v1/nodes/*": administrator,
+  "GET,PUT /trivet/v1/reboot": administrator,
   "GET,POST /trivet/v1/recovery": administrator,
   "GET,PUT,POST /trivet/v1/scheduled-backups": administrator,
   "GET,POST /trivet/v1/shared-tokens": administrator,
@@ -309,6 +311,7 @@ async function startNode(t: TestContext) {
   const node = context as Partial<ControlPlaneContext> as ControlPlaneContext;
   const api = await startControlPlane(node);
   await startControllers(node, api);
+  startReboots(node, api);
   const enabled = await jsonClient(api.server)("POST", "/trivet/v1/addons", {
     enable: ["dashboard", "image-sharing", "ingress"],
   });

@@ -83,6 +83,7 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
     "Upgrade this node to the installed release": "",
     "Check whether all nodes can be upgraded": "--cluster --dry-run",
   },
+  reboot: { "Reboot the nodes whose operating system asks for it": "--cluster --required" },
   start: { "Allow more time on a slow host": "--timeout 5m" },
   stop: { 'Stop the node until the next "trivet start"': "" },
   restart: { "Restart with a new address": "--address 192.0.2.20" },

@@ -27,6 +27,8 @@ export const interruptions: Readonly<Record<string, string>> = {
     "migrate, restore, recover, undelete, rollback, backups restore, backups restore-volumes, volumes replicate, " +
     "volumes unreplicate, encryption enable, encryption rotate, encryption disable, encryption discard, " +
     "dbctl restore, microk8s dbctl restore, microk8s install, microk8s uninstall",
+  'a rolling reboot that has begun continues: see "trivet status", or stop it with "trivet reboot --cancel"':
+    "reboot",
   'a backup that the node has begun may still complete: see "trivet backups list"': "backups now",
   "nothing continues, and the file was not completed":
     "backup, inspect, images export, dbctl backup, microk8s dbctl backup, microk8s inspect",

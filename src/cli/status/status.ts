@@ -74,6 +74,7 @@ export function reportLines(status: StatusReport): string[] {
     ? `trivet is ready on node ${status.node}`
     : `trivet is not ready on node ${status.node}: ${status.reason}`;
   const lines = [headline, `version: ${status.version}`, ...releaseLines(status)];
+  if (status.reboot !== undefined) lines.push(`rolling reboot: ${status.reboot}`);
   if (status.addons.enabled.length > 0) lines.push(`add-ons: ${status.addons.enabled.join(", ")}`);
   lines.push(...(status.addonNotes ?? []), ...(status.notes ?? []));
   if (status.replicatedVolumes !== undefined) lines.push(replicationLine(status.replicatedVolumes));

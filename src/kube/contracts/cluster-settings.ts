@@ -7,6 +7,7 @@ import { parseDurationMs } from "#lib/base/duration.ts";
 import { errorsFor, onOff, textType, valueIn } from "./config-key.ts";
 import type { ConfigData, ConfigKey, ConfigMapRules } from "./config-key.ts";
 import { controllerNames, isControllerSelection, selectionWarnings } from "./controller-selection.ts";
+import { parseWindow } from "./maintenance-window.ts";
 import { isValidPodFailover, podFailoverSeconds } from "./pod-failover.ts";
 
 const onInNewClusters = { type: onOff, default: false, initial: true };
@@ -88,6 +89,15 @@ export const clusterSettings = {
     description: "Keeps three daily backups on each control-plane node, unless backups are scheduled",
     caution: "The backups take space in the data directory.",
     ...onInNewClusters,
+  }),
+  rebootWindow: setting<string>({
+    key: "reboot-window",
+    description: "When the cluster reboots the nodes whose operating system asks for it",
+    type: textType(
+      '"[DAYS] HH:MM-HH:MM [ZONE]", such as "Sat,Sun 02:00-05:00 Europe/Berlin", or "off"',
+      (text) => text === "off" || parseWindow(text) !== undefined,
+    ),
+    default: "off",
   }),
   podFailover: setting<number | undefined>({
     key: "podFailoverSeconds",

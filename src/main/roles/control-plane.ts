@@ -20,6 +20,7 @@ import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { watchApiAddresses } from "#network/load-balancer/api-addresses.ts";
 import { volumeProcess } from "#storage/backup/on-demand.ts";
 import { startBackups } from "#ops/backup/on-demand.ts";
+import { cancelRestoredReboot } from "#ops/reboot/service.ts";
 import { finishRestore } from "#ops/undo/after-restore.ts";
 import { Recorder } from "#ops/undo/journal/recorder.ts";
 import { catchUpRoute } from "#ops/undo/journal/route.ts";
@@ -38,6 +39,7 @@ import { resignLeadership, startLocalNode } from "../components/local-node.ts";
 import { recordKnownMachines } from "../components/management.ts";
 import { createComponentClient } from "../components/metrics.ts";
 import { applyNewClusterDefaults } from "../components/new-cluster.ts";
+import { startReboots } from "../components/reboots.ts";
 
 /** An add-on that hangs during startup must not block discovery. */
 const addonsTimeoutMs = 3000;
@@ -76,6 +78,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   void withTimeout(services.addons.whenStarted(), addonsTimeoutMs).then(addonsStarted.resolve);
   if (!apiOnly) {
     await startControllers(node, api);
+    startReboots(node, api);
     components ??= await startLocalNode(node, api);
   }
   const onFailure = components?.renewalFailed;
@@ -143,8 +146,10 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
       )(request);
     },
   });
-  if (readRestoreMark(dataDir) !== undefined)
+  if (readRestoreMark(dataDir) !== undefined) {
     await (await import("#cluster/rotation/follow.ts")).discardForeignRotation(dataDir, backend);
+    await cancelRestoredReboot(replica.backend);
+  }
   await retryOnFullDisk("finish the restore", node, () => finishRestore(dataDir, backend, logger));
   if (!node.apiOnly) await applyNewClusterDefaults(client, identity);
   // The undo journal records object changes for `trivet undelete` and `trivet rollback`.

@@ -134,6 +134,7 @@ export const settings = {
     "undo-history": inConfigMap("<duration>", clusterSettings.undoHistory),
     "volume-trash": inConfigMap("<duration>", clusterSettings.volumeTrash),
     "volume-comparison": inConfigMap("<duration>", clusterSettings.volumeComparison),
+    "reboot-window": inConfigMap("<window>", clusterSettings.rebootWindow),
   }),
   ...section("Cluster", "node", "immediately", {
     "release-source": setting(

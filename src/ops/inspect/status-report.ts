@@ -26,6 +26,8 @@ import type { ProblemCheck } from "#ops/status/problems.ts";
 import { readProblems, createListCachingClients } from "#ops/status/problems.ts";
 import { explainWorkerError, sandboxProblem } from "#ops/status/readiness.ts";
 import { readWitnessStatus } from "#ops/status/witness-status.ts";
+import { readReboot } from "#ops/reboot/record-client.ts";
+import { describeReboot } from "#ops/reboot/record.ts";
 import { releaseStatus } from "#ops/upgrade/release-status.ts";
 import type { ReleaseStatus } from "#ops/upgrade/release-status.ts";
 
@@ -34,6 +36,8 @@ export type Resilience = ResilienceReport | { notChecked: string };
 export interface StatusReport extends NodeStatus, ReleaseStatus {
   /** Set if the node exited unexpectedly, and was or will be restarted. */
   restarts?: RecentRestarts;
+  /** Describes a rolling reboot that is running, postponed or has failed. */
+  reboot?: string;
   /** What the other members report. Present only if this node cannot write. */
   quorum?: QuorumVerdict;
   /** Facts about this host that need no action. */
@@ -85,6 +89,7 @@ export async function collectStatus(identity: NodeIdentity, options: ReportOptio
     ...(ranges.notes.length > 0 && { notes: ranges.notes }),
     ...workloads,
     ...(await releaseStatus(dataDir, identity, version, readsCluster && status.ready)),
+    ...(readsCluster && status.ready && (await rebootStatus(dataDir))),
     ...(restarts && { restarts }),
   };
 }
@@ -131,6 +136,14 @@ function checkRanges(
     ),
     notes: found.flatMap(({ severity, cause }) => (severity === "note" ? `network: ${cause}` : [])),
   };
+}
+
+async function rebootStatus(dataDir: string): Promise<Pick<StatusReport, "reboot">> {
+  const reboot = await readReboot(dataDir, 2_000).then(
+    (record) => record && describeReboot(record),
+    (error: Error) => `not checked (${error.message})`,
+  );
+  return reboot === undefined ? {} : { reboot };
 }
 
 async function withRestoreAdvice({ reason }: NodeStatus, dataDir: string): Promise<string> {

@@ -30,7 +30,9 @@ export function volumeIn(phase: ReplicationPhase, progress?: string): Replicated
 }
 
 export function podOn(node: string): PodHealth {
-  return { uid: node, name: `default/on-${node}`, node, isReady: true, restarts: 0, crashedRecently: false };
+  const name = `default/on-${node}`;
+  const state = { isReady: true, isFinished: false, restarts: 0, crashedRecently: false };
+  return { uid: node, name, workload: `Pod ${name}`, node, ...state };
 }
 
 /** Returns a healthy cluster in which all nodes are voters and the first is the leader. */

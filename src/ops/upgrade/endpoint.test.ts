@@ -60,6 +60,7 @@ test("the stream carries packages, results and errors, and a broken stream is an
     stage: async (_release, content) => void (received = await text(content!.read())),
     move: () => Promise.reject(new Error("no")),
     finish: () => assert.fail(),
+    reboot: () => assert.fail(),
   };
   const remote = remoteSteps("n1", async () => {
     const [clientSide, serverSide] = duplexPair();

@@ -5,9 +5,11 @@
  * suffices, and neither does the API server's certificate, which users can use through `nodes/proxy`.
  */
 import { join } from "node:path";
+import type { Readable, Writable } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { closeGracefully } from "#lib/base/sockets.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
+import type { ChildProcess } from "#lib/host/subprocess.ts";
 
 /** The value of the HTTP Upgrade header. It is also the TLS server name on the Raft port of a voting-only node. */
 export const upgradeProtocol = "trivet-upgrade";
@@ -23,11 +25,7 @@ export function acceptUpgrade(dataDir: string, socket: TLSSocket): void {
     closeGracefully(socket);
     return;
   }
-  const launcher = join(import.meta.dirname, "../../../trivet");
-  const step = startProcess("/bin/sh", [launcher, "upgrade-step", "--data-dir", dataDir], {
-    stdio: ["pipe", "pipe", "inherit"],
-    env: { ...process.env, TRIVET_FOLLOWED: process.env["TRIVET_COMMAND"] ?? launcher },
-  });
+  const step = startOwnCommand(dataDir, "upgrade-step");
   step.on("error", () => socket.destroy());
   socket.write(
     `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${upgradeProtocol}\r\n\r\n`,
@@ -39,5 +37,17 @@ export function acceptUpgrade(dataDir: string, socket: TLSSocket): void {
   socket.on("close", () => {
     step.stdin.destroy();
     step.stdout.resume();
+  });
+}
+
+/** Starts a command of the release that this node runs. Its errors go to the node's log. */
+export function startOwnCommand(
+  dataDir: string,
+  ...args: string[]
+): ChildProcess & { stdin: Writable; stdout: Readable } {
+  const launcher = join(import.meta.dirname, "../../../trivet");
+  return startProcess("/bin/sh", [launcher, ...args, "--data-dir", dataDir], {
+    stdio: ["pipe", "pipe", "inherit"],
+    env: { ...process.env, TRIVET_FOLLOWED: process.env["TRIVET_COMMAND"] ?? launcher },
   });
 }

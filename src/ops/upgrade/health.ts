@@ -31,8 +31,12 @@ export interface NodeHealth {
 export interface PodHealth {
   uid: string;
   name: string;
+  /** Names the pod's controller, or else the pod. */
+  workload: string;
   node: string;
   isReady: boolean;
+  /** The pod was evicted or rejected, and will not run again. */
+  isFinished: boolean;
   restarts: number;
   /** The pod crashed recently, so another crash is not attributed to the upgrade. */
   crashedRecently: boolean;
@@ -51,11 +55,14 @@ export function nodeHealth({ metadata, status }: Node): NodeHealth {
 export function podHealth({ metadata, spec, status }: Pod, nowMs: number): PodHealth | undefined {
   if (metadata.deletionTimestamp !== undefined || spec?.restartPolicy !== "Always") return undefined;
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])];
+  const owner = metadata.ownerReferences?.find(({ controller, kind }) => controller && kind !== "Node");
   return {
     uid: metadata.uid,
     name: `${metadata.namespace}/${metadata.name}`,
+    workload: `${owner?.kind ?? "Pod"} ${metadata.namespace}/${(owner ?? metadata).name}`,
     node: spec.nodeName ?? "",
     isReady: isReady({ status }),
+    isFinished: status?.phase === "Failed" || status?.phase === "Succeeded",
     restarts: containers.reduce((sum, each) => sum + each.restartCount, 0),
     crashedRecently: containers.some(
       ({ lastState }) => nowMs - Date.parse(lastState?.terminated?.finishedAt ?? "") < recentCrashMs,

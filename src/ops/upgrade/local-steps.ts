@@ -22,6 +22,7 @@ import { readStoredFormat } from "#datastore/store/stored-format.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { lockHolders, requireUnlocked } from "./process-lock.ts";
 import { readLocalReleases, checkReadyAtVersion } from "./local-node.ts";
+import { readBootFacts, rebootMachine } from "./machine.ts";
 import { readLastMove, startMover } from "./mover.ts";
 
 const maxMoveMs = 900_000;
@@ -66,6 +67,7 @@ export function localSteps(launcher: string, dataDir: string): NodeSteps {
       }),
     finish: () =>
       runStep("failed to install the package", () => finalizeRelease(readLocalReleases(launcher, dataDir))),
+    reboot: (bootId) => runStep("failed to reboot", async () => rebootMachine(dataDir, name, bootId)),
   };
 }
 
@@ -92,6 +94,7 @@ async function gatherFacts(launcher: string, dataDir: string): Promise<NodeFacts
     storedFormat: readStoredFormat(join(dataDir, "replica/state.db")),
     hasCopies: listCopyIds(dataDir).length > 0,
     keys: readKeyFacts(dataDir, role),
+    boot: readBootFacts(dataDir, name),
     staged: releases.names().flatMap((each) => /^(.+)_[\da-f]+$/.exec(each)?.[1] ?? []),
     hasWayBack: canRollBack(local),
     previous: previous && versionOfTree(previous),

@@ -1,6 +1,6 @@
 /**
  * The cluster-wide upgrade lock: the Lease kube-system/trivet-upgrade. If the command is interrupted, the Lease remains
- * and marks the upgrade as unfinished. It never determines which release a node runs.
+ * and marks the upgrade as unfinished. It never determines which release a node runs. A rolling reboot holds it too.
  */
 import { ignoreReasons, StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
@@ -13,7 +13,8 @@ import { microTimestamp } from "#kube/kinds/time.ts";
 import { pollIntervalMs } from "./polling.ts";
 
 export interface UpgradeRecord {
-  version: string;
+  /** Undefined for a rolling reboot, whose own record says whether it is unfinished. */
+  version: string | undefined;
   /** The node on which the command was run. */
   node: string;
   /** True if the upgrade covers all nodes, and false if it covers only `node`. */
@@ -47,7 +48,7 @@ export class UpgradeLock {
     const existing = await this.#waitUntilFree();
     const { version, node, isCluster } = this.#record;
     const annotations = {
-      [`${prefix}version`]: version,
+      ...(version !== undefined && { [`${prefix}version`]: version }),
       [`${prefix}node`]: node,
       [`${prefix}cluster`]: String(isCluster),
     };
@@ -56,21 +57,21 @@ export class UpgradeLock {
       kind: "Lease",
       metadata: { namespace, name, annotations },
     };
+    const unfinished = unfinishedIn(existing);
+    const metadata = { ...(existing ?? fresh).metadata, ...(unfinished === undefined && { annotations }) };
     try {
-      if (existing === undefined) await this.#client.create(leases, this.#renewed(fresh));
-      else await this.#client.update(leases, this.#renewed(existing));
+      await this.#client[existing ? "update" : "create"](leases, this.#renewed({ ...fresh, metadata }));
     } catch (error) {
       if (error instanceof StatusError && error.code === 409) return this.acquire();
       throw error;
     }
     this.#keepRenewing();
-    return (this.#unfinished = existing && recordOf(existing));
+    return (this.#unfinished = unfinished);
   }
 
   /** Like `acquire`, but does not take the lock. */
   async check(): Promise<UpgradeRecord | undefined> {
-    const existing = await this.#waitUntilFree();
-    return existing && recordOf(existing);
+    return unfinishedIn(await this.#waitUntilFree());
   }
 
   /** Renews the lock. Rejects if this command no longer holds it. */
@@ -103,13 +104,16 @@ export class UpgradeLock {
       const holder = lease?.spec?.holderIdentity;
       if (lease === undefined || !holder || holder === this.#record.node) return lease;
       if (lease.metadata.resourceVersion !== first?.metadata.resourceVersion)
-        throw new Error(`another upgrade is running, started on ${holder}: wait for it to finish`);
+        throw new Error(
+          `${unfinishedIn(lease) ? `another upgrade is running, started on ${holder}` : "a rolling reboot is running"}: wait for it to finish`,
+        );
       if (this.#clock.monotonicMs() >= deadlineMs) return lease;
       await sleep(pollIntervalMs, { clock: this.#clock });
     }
   }
 
   #keepRenewing(): void {
+    this.#timer?.cancel();
     this.#timer = this.#clock.setTimer(renewIntervalMs, () => {
       // Ignore failures, which are expected while a sole API server restarts. Each node's upgrade needs a successful
       // `confirm` anyway.
@@ -144,17 +148,18 @@ export async function readUpgrade(
   nowMs: number,
 ): Promise<(UpgradeRecord & { isRunning: boolean }) | undefined> {
   const lease = await readLease(client);
+  const record = unfinishedIn(lease);
   return (
-    lease && {
-      ...recordOf(lease),
-      isRunning: nowMs - Date.parse(lease.spec?.renewTime ?? "") < leaseDurationMs,
-    }
+    record && { ...record, isRunning: nowMs - Date.parse(lease?.spec?.renewTime ?? "") < leaseDurationMs }
   );
 }
 
-function recordOf({ metadata }: Lease): UpgradeRecord {
-  const read = (key: string): string => metadata.annotations?.[prefix + key] ?? "";
-  return { version: read("version"), node: read("node"), isCluster: read("cluster") === "true" };
+function unfinishedIn(lease: Lease | undefined): UpgradeRecord | undefined {
+  const read = (key: string): string | undefined => lease?.metadata.annotations?.[prefix + key];
+  const version = read("version");
+  return version === undefined
+    ? undefined
+    : { version, node: read("node") ?? "", isCluster: read("cluster") === "true" };
 }
 
 async function readLease(client: Client): Promise<Lease | undefined> {

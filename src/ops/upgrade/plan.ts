@@ -80,8 +80,11 @@ export function planUpgrade(inputs: UpgradeInputs): Plan {
  * follows the other voters, so that leadership moves only once. Workers go last, because a kubelet must not be newer
  * than the API server.
  */
-export function sortForUpgrade(nodes: readonly NodeFacts[], { leader, members }: Health): NodeFacts[] {
-  function rank({ name, role }: NodeFacts): number {
+export function sortForUpgrade<T extends Pick<NodeFacts, "name" | "role">>(
+  nodes: readonly T[],
+  { leader, members }: Health,
+): T[] {
+  function rank({ name, role }: T): number {
     if (role === "worker") return 3;
     if (name === leader) return 2;
     return members.some((each) => each.name === name && each.role === "voter") ? 1 : 0;

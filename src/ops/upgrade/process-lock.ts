@@ -19,17 +19,25 @@ const contentionTimeoutMs = 1_000;
  */
 export async function acquireLock(releases: ReleaseStore, purpose: Purpose): Promise<void> {
   const path = releases.preparePath(`claim-${purpose}-${process.pid}`);
-  process.once("exit", () => rmSync(path, { force: true }));
+  const withdraw = (): void => rmSync(path, { force: true });
   writePidFile(path, process.pid);
   if (lockHolders(releases, purpose).every((pid) => pid > process.pid))
     await waitForProcessExit(() => lockHolders(releases, purpose).length > 0, contentionTimeoutMs);
-  requireUnlocked(releases, purpose);
+  try {
+    requireUnlocked(releases, purpose);
+  } catch (error) {
+    withdraw();
+    throw error;
+  }
+  process.once("exit", withdraw);
 }
 
 export function requireUnlocked(releases: ReleaseStore, purpose: Purpose): void {
   const [pid] = lockHolders(releases, purpose);
   if (pid !== undefined)
-    throw new Error(`another upgrade is running on this node (process ${pid}): wait for it to finish`);
+    throw new Error(
+      `another upgrade is running on this node, or a rolling reboot (process ${pid}): wait for it to finish`,
+    );
 }
 
 /** Returns the PIDs of the other processes that hold the lock. */

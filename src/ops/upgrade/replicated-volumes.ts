@@ -1,6 +1,5 @@
 /** Decides when replicated volumes hold up an upgrade, a downgrade or a rollback. */
 import { describeReplication, phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
-import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import { releaseSupports } from "#lib/base/old-releases.ts";
 import type { Health } from "./health.ts";
 
@@ -11,14 +10,20 @@ export function downgradeRisk(version: string): string | undefined {
 }
 
 /**
- * Describes the volumes that the next restart must wait for: those that are rebuilding, and those that have lost a copy
- * since the upgrade began. The text changes while they make progress.
+ * Describes the volumes that the next restart must wait for: those that are rebuilding, and those that were Healthy at
+ * the start and have lost a copy. The text changes while they make progress.
  */
-export function describeRecoveringVolumes(initial: Health, now: Health): string | undefined {
-  const isHealthy = (volume: ReplicatedVolume): boolean => phaseOf(volume) === "Healthy";
-  const wasHealthy = new Set(initial.volumes?.filter(isHealthy).map(({ metadata }) => metadata.name));
+export function describeRecoveringVolumes(
+  wasHealthy: (name: string) => boolean,
+  now: Health,
+): string | undefined {
   const recovering = (now.volumes ?? []).filter(
-    (each) => each.status?.phase === "Rebuilding" || (wasHealthy.has(each.metadata.name) && !isHealthy(each)),
+    (each) =>
+      each.status?.phase === "Rebuilding" || (wasHealthy(each.metadata.name) && phaseOf(each) !== "Healthy"),
   );
   return recovering.map(describeReplication).join(", ") || undefined;
+}
+
+export function healthyIn({ volumes = [] }: Health): (name: string) => boolean {
+  return (name) => volumes.some((each) => each.metadata.name === name && phaseOf(each) === "Healthy");
 }

@@ -68,6 +68,7 @@ function clusterWith(
         },
         stage: () => assert.fail(),
         finish: () => assert.fail(),
+        reboot: () => assert.fail(),
       },
     };
   });

@@ -10,7 +10,7 @@ import { quorumRisk, findRegression } from "./health.ts";
 import type { Health } from "./health.ts";
 import { polling, pollUntilHealthy, recoveryMs } from "./polling.ts";
 import { sortForUpgrade, readinessProblem } from "./plan.ts";
-import { describeRecoveringVolumes, downgradeRisk } from "./replicated-volumes.ts";
+import { describeRecoveringVolumes, downgradeRisk, healthyIn } from "./replicated-volumes.ts";
 import type { Move, NodeFacts, NodeSteps, ReleaseName } from "./steps.ts";
 
 export interface RolloutNode {
@@ -67,7 +67,7 @@ async function moveAll(rollout: Rollout): Promise<void> {
     if (pending.length === 0) return;
     const before = await retry(() => rollout.health(), recoveryPolling(rollout));
     initial ??= before;
-    if (!rollout.isForced && describeRecoveringVolumes(initial, before) !== undefined) {
+    if (!rollout.isForced && describeRecoveringVolumes(healthyIn(initial), before) !== undefined) {
       await waitForVolumes(rollout, initial);
       continue;
     }
@@ -95,7 +95,7 @@ function waitForVolumes(rollout: Rollout, initial: Health): Promise<void> {
     const seen = new Set<string | undefined>();
     let state: string | undefined;
     async function hasProgressed(): Promise<boolean> {
-      state = describeRecoveringVolumes(initial, await rollout.health());
+      state = describeRecoveringVolumes(healthyIn(initial), await rollout.health());
       return !seen.has(state);
     }
     while (await waitUntil(hasProgressed, wait)) {

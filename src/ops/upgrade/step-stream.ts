@@ -15,6 +15,7 @@ const requestSchema = v.variant("step", [
   v.object({ step: v.picklist(["inspect", "finish"]) }),
   v.object({ step: v.literal("stage"), release: releaseNameSchema, sizeBytes: v.number() }),
   v.object({ step: v.literal("move"), move: moveSchema }),
+  v.object({ step: v.literal("reboot"), bootId: v.string() }),
 ]);
 type Request = v.InferOutput<typeof requestSchema>;
 
@@ -57,6 +58,7 @@ export function remoteSteps(name: string, connect: () => Promise<Duplex>): NodeS
       void (await call({ step: "stage", release, sizeBytes: content?.sizeBytes ?? 0 }, content?.read())),
     move: async (move) => void (await call({ step: "move", move })),
     finish: async () => void (await call({ step: "finish" })),
+    reboot: async (bootId) => void (await call({ step: "reboot", bootId })),
   };
 }
 
@@ -96,6 +98,8 @@ async function perform(steps: NodeSteps, chunks: AsyncIterator<Buffer>): Promise
     }
     case "finish":
       return steps.finish();
+    case "reboot":
+      return steps.reboot(request.bootId);
     case "move":
       return steps.move(request.move);
     case "stage":

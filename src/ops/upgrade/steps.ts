@@ -18,6 +18,8 @@ export interface NodeSteps {
   move(move: Move): Promise<void>;
   /** Makes the running release final: installs its package and removes the rollback release. */
   finish(): Promise<void>;
+  /** Reboots the machine, unless its boot ID is no longer this one. Added by capability 5, for `trivet reboot`. */
+  reboot(bootId: string): Promise<void>;
 }
 
 export const releaseNameSchema = v.object({
@@ -65,6 +67,10 @@ export const factsSchema = v.object({
   hasCopies: v.optional(v.boolean()),
   /** Absent before capability 4. */
   keys: v.optional(v.object({ generation: v.number(), isRotating: v.boolean() })),
+  /** Absent before capability 5. `obstacle` says why the machine must not be rebooted. */
+  boot: v.optional(
+    v.object({ id: v.string(), isRebootRequired: v.boolean(), obstacle: v.optional(v.string()) }),
+  ),
   /** Versions that are already staged. */
   staged: v.array(v.string()),
   /** Whether the files of the running release are available for a rollback. */
