@@ -5,7 +5,7 @@
 import { existsSync, renameSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { labWatchdogPath } from "#lib/host/paths.ts";
+import { isOnReadOnlyMount, labWatchdogPath } from "#lib/host/paths.ts";
 import { flushPath } from "#lib/host/flush.ts";
 import { readManifest } from "./manifest.ts";
 import type { PackageKind } from "./manifest.ts";
@@ -27,6 +27,8 @@ export async function installPackage(
   const kind = installationKind(installed);
   // The nodes of a `trivet lab` test cluster share the installation with the real host, and must not change it.
   if (kind !== readManifest(tree)?.kind || existsSync(labWatchdogPath)) return;
+  // The launcher of a read-only image keeps forwarding its commands to the release in the data directory.
+  if (isOnReadOnlyMount(installed)) return;
   if (kind === "npm") await replaceTree(installed, tree);
   else if (kind === "archive") await runDetached(["/bin/sh", join(tree, "install")], log);
   else if (installed === "/usr/lib/trivet")

@@ -21,6 +21,7 @@ export function enableCommand(context: CommandContext): void {
 export function disableCommand(context: CommandContext): void {
   requireRoot("group disable");
   disableGroup();
+  if (isGroupEnabled()) throw new Error(`failed to disable the group ${trivetGroup}: ${groupObstacle()}`);
   context.print(
     `The group ${trivetGroup} has no access. Its members' kubeconfigs stay valid until "trivet rotate-keys".`,
   );

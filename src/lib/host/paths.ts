@@ -4,6 +4,7 @@
  */
 import { accessSync, constants, existsSync, realpathSync, statSync } from "node:fs";
 import { basename, dirname, isAbsolute, join, resolve } from "node:path";
+import { hasCode } from "#lib/base/errors.ts";
 import { shellWord } from "#lib/base/shell.ts";
 
 export const defaultDataDir = "/var/lib/trivet";
@@ -104,6 +105,16 @@ export function isExecutableFile(path: string): boolean {
     return statSync(path).isFile();
   } catch {
     return false;
+  }
+}
+
+/** The path need not exist. Works only for a user who could otherwise write there. */
+export function isOnReadOnlyMount(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return false;
+  } catch (error) {
+    return hasCode(error, "ENOENT") ? isOnReadOnlyMount(dirname(resolve(path))) : hasCode(error, "EROFS");
   }
 }
 

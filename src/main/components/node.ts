@@ -58,6 +58,7 @@ import { startBalancerOnDemand } from "#network/load-balancer/on-demand.ts";
 import type { Agent } from "#node/kubelet/agent.ts";
 import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
+import { mountFixedPaths, requireMountPoints } from "#ops/service/read-only-root.ts";
 import { addonParts } from "../addons.ts";
 import type { NodeContext } from "./context.ts";
 import { startDnsFrontend } from "./dns-frontend.ts";
@@ -135,6 +136,8 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   const frontend = options.dnsFrontend ?? startDnsFrontend(options);
   const { dnsServiceIP } = frontend.options;
   const dns = lifecycle.add("DNS", startClusterDns(frontend, { ...options, client, dnsServiceIP, metrics }));
+  requireMountPoints();
+  await mountFixedPaths(paths.dataDir);
   const cniOptions = { paths, layout: readHostLayout(paths.dataDir), isExternal: settings.cni === "none" };
   const cni = lifecycle.add(
     "CNI",

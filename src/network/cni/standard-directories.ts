@@ -19,7 +19,7 @@ import type { Logger } from "#lib/base/ports.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import { flushPath } from "#lib/host/flush.ts";
 import { flushTrees } from "#lib/host/flush-trees.ts";
-import { canonicalPath } from "#lib/host/paths.ts";
+import { canonicalPath, isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { ownFileNames } from "./cni-config.ts";
 import { demote, fileNamesIn, readConfigsUpTo, restoreDemoted } from "./config-files.ts";
 import { standardCniDirectories, StandardPlugins } from "./standard-plugins.ts";
@@ -35,7 +35,7 @@ export function holdsStandardDirectories(
   return linkTargetOf(paths.cniConf) === cniConfDir;
 }
 
-/** Returns why the directories belong to other software, if they do. */
+/** Returns why the node cannot take the directories, such as that they belong to other software. */
 export function findOtherOwner(
   paths: NodePaths,
   findKubelet: () => number | undefined,
@@ -43,6 +43,8 @@ export function findOtherOwner(
 ): string | undefined {
   for (const path of Object.values(directories))
     if (linkTargetOf(path) !== undefined) return `${path} is a link to ${linkTargetOf(path)}`;
+  const readOnly = Object.values(directories).find(isOnReadOnlyMount);
+  if (readOnly !== undefined) return `${readOnly} is read-only`;
   const node = findOtherNode(paths, directories);
   if (node !== undefined) return `${directories.cniConfDir} belongs to the node in ${node}`;
   const kubelet = fileNamesIn(directories.cniConfDir).length > 0 ? findKubelet() : undefined;

@@ -10,7 +10,7 @@ import { joinHostPort } from "#lib/base/host-port.ts";
 import { equalJson } from "#lib/base/json.ts";
 import { kubeconfigHeader, withLoopback } from "#kube/client/kubeconfig-text.ts";
 import { readIfExists } from "#lib/host/files.ts";
-import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
+import { defaultDataDir, isOnReadOnlyMount, kubeconfigPath } from "#lib/host/paths.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import type { Account } from "./home-files.ts";
@@ -149,7 +149,7 @@ function usesLoopback(dataDir: string, original: string, existing = ""): boolean
 
 /** Root needs no fallback path, because it can read the node's own kubeconfig. */
 function candidatePaths(account: Account): string[] {
-  if (isSharedWithLab(account)) return [];
+  if (isSharedWithLab(account) || isOnReadOnlyMount(join(account.home, ".kube"))) return [];
   const { uid, home } = account;
   return (uid === 0 ? ["config"] : ["config", "trivet.config"]).map((name) => join(home, ".kube", name));
 }

@@ -10,6 +10,7 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { parseJson } from "#lib/base/validate.ts";
 import { contentsOf, documentSchema, isDescriptor, sizeOf } from "#node/kubelet/image-sharing/manifests.ts";
 import { ociArchive } from "#node/kubelet/images/oci-archive.ts";
+import { isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { pushImage, saveImage } from "./engines.ts";
 import type { BuiltImage } from "./engines.ts";
 import { PushReceiver } from "./push-receiver.ts";
@@ -39,7 +40,8 @@ export async function withExportedImage<T>(
   const known = new Map([...byDiffId, ...layers.map((each) => [each.digest, each] as const)]);
   const sizes = new Map([...known].map(([digest, { size }]) => [digest, size]));
   // /tmp may be in memory.
-  await using receiver = new PushReceiver(sizes, process.env["TMPDIR"] ?? "/var/tmp");
+  const directory = process.env["TMPDIR"] ?? (isOnReadOnlyMount("/var/tmp") ? "/tmp" : "/var/tmp");
+  await using receiver = new PushReceiver(sizes, directory);
   let exported: ExportedImage;
   try {
     const output = await pushImage(image, await receiver.listen());

@@ -36,6 +36,7 @@ import { removeCrictlConfig } from "#ops/service/crictl-config.ts";
 import { findOtherNode, occupiesHost, releaseHost } from "#ops/service/host-owner.ts";
 import { removeHostSettings } from "#ops/service/host-settings.ts";
 import { stopLostNode, stopTimeoutMs } from "#ops/service/process-control.ts";
+import { mountFixedPaths, unmountFixedPaths } from "#ops/service/read-only-root.ts";
 import { stopPods } from "./stop-pods.ts";
 import type { AddonTeardown } from "./stop-pods.ts";
 
@@ -67,6 +68,7 @@ export async function cleanUp(
   // A directory that has no pods on this host can be a copy of the other node's, which lists the same pods and volumes.
   if (other === undefined || occupiesHost(dataDir))
     await cleanUpHost(paths, agentPaths, other === undefined, addons, report);
+  await runBestEffort("unmounting the pods' directories", report, () => unmountFixedPaths(dataDir));
   await runBestEffort("releasing the host", report, () => releaseHost(dataDir));
   await runBestEffort("closing local volumes", report, () => addons.closeVolumes(dataDir));
   for (const point of ownMounts(dataDir)) await unmountBelow(point);
@@ -86,6 +88,9 @@ async function cleanUpHost(
   const isLost = occupiesHost(dataDir) && !existsSync(identityPath(dataDir));
   const hasUsed = (path: string): boolean => isLost || existsSync(path);
   if (isLost) await stopLostNode(dataDir, stopTimeoutMs);
+  // After a reboot, the logs and volume directories of a read-only root are not in place.
+  if (existsSync(paths.agent))
+    await runBestEffort("mounting the pods' directories", report, () => mountFixedPaths(dataDir));
   await runBestEffort("stopping pods", report, () => stopPods(dataDir, "abrupt", addons, report));
   for (const path of isLost ? [paths.containerd, paths.agent] : [])
     await runBestEffort("unmounting the pods' files", report, () => unmountInside(path));

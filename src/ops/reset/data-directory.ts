@@ -29,6 +29,8 @@ const nodeEntries = new Set([
   "containerd",
   "etcd",
   "fencing",
+  "folders",
+  "host-paths",
   "join-claim",
   "kubeconfig",
   "kubeconfig-local",
@@ -203,5 +205,5 @@ function namesIn(directory: string): string[] {
 
 /** Leaves mount points and symbolic links in place. */
 async function removeIfEmpty(directory: string): Promise<void> {
-  await rmdir(directory).catch(ignoreErrorCodes("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY"));
+  await rmdir(directory).catch(ignoreErrorCodes("ENOENT", "ENOTEMPTY", "ENOTDIR", "EBUSY", "EROFS"));
 }

@@ -29,6 +29,7 @@ import { thawPods } from "#ops/service/paused-node.ts";
 import { createLogger } from "#lib/host/logger.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
+import { unmountFixedPaths } from "#ops/service/read-only-root.ts";
 import { disarmFencing } from "./disarm-fencing.ts";
 import { networksOfBundles, networksOfSandboxes } from "./pod-networks.ts";
 
@@ -56,9 +57,10 @@ export async function stopPods(
 ): Promise<void> {
   await thawPods(dataDir);
   await addons.withoutFrozenCopies(dataDir, () => stopAndUnmount(dataDir, mode, addons, report));
+  if (mode === "abrupt") return;
   // Once the network is down, an unmount would freeze, and the peers would have to wait for a timeout.
-  if (mode === "graceful")
-    await runBestEffort("closing replicated volumes", report, () => addons.closeCopies(dataDir));
+  await runBestEffort("closing replicated volumes", report, () => addons.closeCopies(dataDir));
+  await runBestEffort("unmounting the pods' directories", report, () => unmountFixedPaths(dataDir));
 }
 
 async function stopAndUnmount(

@@ -30,7 +30,7 @@ export function cniLayoutProblems(dataDir: string): Problem[] {
       : warning(
           `The pod network does not use ${cniConfDir} and ${cniBinDir}`,
           `Multus and service meshes cannot add their plugins, because ${findOtherOwner(paths, findOtherKubelet) ?? "the directories were not available when the node started (see its log)"}.`,
-          'Remove the cause, and run "trivet restart".',
+          'Remove the cause and run "trivet restart", or set "host-layout: private".',
         ),
   ];
 }

@@ -9,6 +9,7 @@ import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import {
   hasStandardBlobs,
   isDockerInstalled,
+  lacksStandardBlobs,
   StandardContainerdPaths,
   standardContent,
   standardSocket,
@@ -47,6 +48,11 @@ async function pathNotes(paths: NodePaths): Promise<Note[]> {
       `Give ${paths.containerdSocket} to software that needs the socket${alternative}.`,
     );
   }
+  if (standard.hasSocket && lacksStandardBlobs())
+    return note(
+      "The root file system is read-only.",
+      `If software needs the path, create ${standardContent}/blobs in the image.`,
+    );
   return standard.hasSocket && hasStandardBlobs()
     ? note("It holds the images of another containerd.", `If they are unused, delete them and ${restart}.`)
     : note("The node takes a free path only when it starts.", `To take it, ${restart}.`);

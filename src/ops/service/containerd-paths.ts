@@ -16,7 +16,7 @@ import type { NodePaths } from "#cluster/state/paths.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import { isMountedDirectory } from "#lib/host/host-mounts.ts";
-import { labWatchdogPath, systemDirectories } from "#lib/host/paths.ts";
+import { isOnReadOnlyMount, labWatchdogPath, systemDirectories } from "#lib/host/paths.ts";
 import { isListening } from "#node/kubelet/containerd/processes.ts";
 import { mount, removeWithMounts, unmountBelow } from "#node/volumes/mounts.ts";
 import { startsAtBoot, unitName } from "./systemd-units.ts";
@@ -134,7 +134,7 @@ export class StandardContainerdPaths {
   }
 
   async #mountBlobs(): Promise<void> {
-    if (this.hasContent || hasStandardBlobs()) return;
+    if (this.hasContent || hasStandardBlobs() || lacksStandardBlobs()) return;
     await mkdir(this.#blobs, { recursive: true });
     // The data directory's mode no longer hides private images from other users.
     await chmod(this.#blobs, 0o750);
@@ -162,6 +162,11 @@ export class StandardContainerdPaths {
 
 export function hasStandardBlobs(): boolean {
   return globSync("*/*", { cwd: standardBlobs }).length > 0;
+}
+
+/** On a read-only root, only the image can provide the mount point. */
+export function lacksStandardBlobs(): boolean {
+  return !existsSync(standardBlobs) && isOnReadOnlyMount(standardBlobs);
 }
 
 /** A lab host sees the machine's binaries, but does not run its services. */

@@ -9,13 +9,13 @@ import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
-import { canonicalPath, dataDirFlag, defaultDataDir } from "#lib/host/paths.ts";
+import { canonicalPath, dataDirFlag, defaultDataDir, isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { sharesNamespace } from "#lib/host/processes.ts";
 import { findDaemon, findShims, otherRuntimeProcesses } from "#node/kubelet/containerd/processes.ts";
 import type { RuntimeProcess } from "#node/kubelet/containerd/processes.ts";
 
 /** Contains the owner's data directory. */
-const recordPath = "/var/lib/trivet.owner";
+const recordPath = isOnReadOnlyMount("/var/lib") ? "/run/trivet.owner" : "/var/lib/trivet.owner";
 
 /** A witness runs no pods, so it changes the host only for WireGuard. */
 export function needsHost({ role, settings }: NodeIdentity): boolean {

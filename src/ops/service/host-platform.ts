@@ -8,10 +8,11 @@ import { readConfinement } from "#lib/host/confinement.ts";
 import type { Confinement } from "#lib/host/confinement.ts";
 import { mountIdOf, mountTable } from "#lib/host/host-mounts.ts";
 import { readKernelFile } from "#lib/host/kernel-file.ts";
-import { executableDirectories } from "#lib/host/paths.ts";
+import { executableDirectories, isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { areSandboxSysctlsDenied } from "#node/kubelet/sandbox-sysctls.ts";
-import { failuresFirst } from "#ops/diagnostics/problem.ts";
+import { failure, failuresFirst } from "#ops/diagnostics/problem.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
+import { standardCniDirectories } from "#network/cni/standard-plugins.ts";
 import { kernelProblems } from "./host-kernel.ts";
 
 export interface PlatformOptions {
@@ -36,7 +37,7 @@ export async function platformProblems(
   const denied = await privilegeProblem(confinement, root);
   if (denied) return [denied];
   return failuresFirst([
-    ...(cni === "none" ? [] : await kernelProblems(confinement, root)),
+    ...(cni === "none" ? externalCniProblems(root) : await kernelProblems(confinement, root)),
     ...(await pidLimitProblems(root)),
     ...(await Array.fromAsync(containerProblems(confinement))),
     ...(await Array.fromAsync(securityModuleProblems(root))),
@@ -66,6 +67,20 @@ export function fileSystemProblems(dataDir: string, type: string): (Problem | No
   if (/^(tmpfs|ramfs)$/.test(type))
     return problem("warning", "The node's data uses memory, and is lost at the next boot.");
   return [];
+}
+
+function externalCniProblems(root: string): Problem[] {
+  const readOnly = Object.values(standardCniDirectories).filter((path) =>
+    isOnReadOnlyMount(join(root, path)),
+  );
+  if (readOnly.length === 0) return [];
+  return [
+    failure(
+      "Another CNI plugin cannot be installed",
+      `The file system of ${readOnly.join(" and ")} is read-only.`,
+      "Mount writable directories there, or use the built-in network.",
+    ),
+  ];
 }
 
 async function privilegeProblem(confinement: Confinement, root: string): Promise<Problem | undefined> {

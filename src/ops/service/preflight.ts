@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { text as readText } from "node:stream/consumers";
 import { FatalError, hasCode } from "#lib/base/errors.ts";
 import { cgroupProblem } from "#lib/host/cgroups.ts";
-import { findExecutable } from "#lib/host/paths.ts";
+import { findExecutable, isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
 
@@ -47,7 +47,13 @@ export async function installPackages(packages: string[], report?: (detail: stri
 }
 
 export async function requireInstallable(packages: string[]): Promise<void> {
-  if (packages.length === 0 || findExecutable("apt-get") !== undefined) return;
+  if (packages.length === 0) return;
+  if (isOnReadOnlyMount("/usr/bin"))
+    throw new FatalError(
+      "unsupported",
+      `failed to install packages: the root file system is read-only; add ${packages.join(", ")} to the image`,
+    );
+  if (findExecutable("apt-get") !== undefined) return;
   const { installAdvice } = await import("#lib/host/install-advice.ts");
   const advice = packages.map((name) => installAdvice(name)).join(", and ");
   throw new FatalError("unsupported", `failed to install packages: this system has no apt-get; ${advice}`);

@@ -1,16 +1,20 @@
-/** Runs the node as a systemd unit, which logs to the journal. */
+/**
+ * Runs the node as a systemd unit, which logs to the journal. If /etc is read-only, the unit is in /run and lasts until
+ * the next boot, at which a unit of the image must run `trivet up` or `trivet start`.
+ */
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { logindDropInPath } from "#lib/host/paths.ts";
+import { isOnReadOnlyMount, logindDropInPath } from "#lib/host/paths.ts";
 import { sharesNamespace } from "#lib/host/processes.ts";
 import { flushPathSync } from "#lib/host/flush.ts";
 import { readIfExists } from "#lib/host/files.ts";
 import { executeSync } from "#lib/host/subprocess.ts";
 import type { ServiceManager } from "./service-manager.ts";
 import { nodeSearchPath } from "./program-checks.ts";
-import { packagedUnitDirectory, unitName, unitsOf } from "./systemd-units.ts";
+import { packagedUnitDirectory, startsAtBoot, unitName, unitsOf } from "./systemd-units.ts";
 
 const timeoutMs = 180_000;
+const unitDirectories = { persistent: "/etc/systemd/system", runtime: "/run/systemd/system" };
 /** The environment variables that the node inherits from the command that starts it. */
 const inheritedVariables = ["TRIVET_LOG_LEVEL", "TRIVET_SLOW_REQUEST_MS"];
 
@@ -26,7 +30,9 @@ export function hasUnit(dataDir: string): boolean {
   const name = unitName(dataDir);
   // The package's unit file exists even if there is no node.
   const isUsed = existsSync(dataDir) || existsSync(unitPath(`multi-user.target.wants/${name}`));
-  return existsSync(unitPath(name)) || (isUsed && existsSync(packagedPath(name)));
+  // /etc may have been remounted since the unit was written.
+  const isWritten = Object.values(unitDirectories).some((each) => existsSync(unitPath(name, each)));
+  return isWritten || (isUsed && existsSync(packagedPath(name)));
 }
 
 export function systemd(dataDir: string): ServiceManager {
@@ -41,11 +47,11 @@ export function systemd(dataDir: string): ServiceManager {
         if (process.env[key] !== undefined) environment[key] = process.env[key];
       writeUnits(unitsOf({ name, launcher, dataDir, environment }));
       // "enable" also reloads the units. --force replaces a link to the unit's other location (/etc or /usr/lib).
-      systemctl("enable", "--now", "--force", name);
+      systemctl("enable", ...scopeFlags(), "--now", "--force", name);
       flushEnablement();
     },
     stop() {
-      systemctl("disable", "--now", name);
+      systemctl("disable", ...scopeFlags(), "--now", name);
       flushEnablement();
       return Promise.resolve();
     },
@@ -65,7 +71,7 @@ export function removeUnits(dataDir: string): void {
   const name = unitName(dataDir);
   for (const unit of [`${name}-pods`, name]) {
     if (!existsSync(unitPath(unit)) && !existsSync(packagedPath(unit))) continue;
-    systemctl("disable", "--now", "--no-reload", unit);
+    systemctl("disable", ...scopeFlags(), "--now", "--no-reload", unit);
     if (systemctl("show", "--value", "--property=ActiveState", unit) === "failed")
       systemctl("reset-failed", unit);
     rmSync(unitPath(unit), { force: true });
@@ -98,7 +104,7 @@ function writeUnits(units: Record<string, string>): void {
 
 /** systemctl does not flush the link that decides whether the node starts at the next boot. */
 function flushEnablement(): void {
-  const links = "/etc/systemd/system/multi-user.target.wants";
+  const links = join(unitDirectory(), "multi-user.target.wants");
   if (existsSync(links)) flushPathSync(links);
 }
 
@@ -106,6 +112,25 @@ function packagedPath(name: string): string {
   return join(packagedUnitDirectory, `${name}.service`);
 }
 
-function unitPath(name: string): string {
-  return join("/etc/systemd/system", `${name}.service`);
+function unitPath(name: string, directory = unitDirectory()): string {
+  return join(directory, `${name}.service`);
+}
+
+function unitDirectory(): string {
+  return isOnReadOnlyMount(unitDirectories.persistent) ? unitDirectories.runtime : unitDirectories.persistent;
+}
+
+function scopeFlags(): string[] {
+  return unitDirectory() === unitDirectories.runtime ? ["--runtime"] : [];
+}
+
+/** Returns whether the node's unit is gone after a reboot, and no unit of the image is known to start the node. */
+export function needsBootUnit(dataDir: string): boolean {
+  const isInUnit = process.env["INVOCATION_ID"] !== undefined;
+  return (
+    isSystemdAvailable() &&
+    scopeFlags().length > 0 &&
+    !isInUnit &&
+    !startsAtBoot(`${unitName(dataDir)}.service`)
+  );
 }

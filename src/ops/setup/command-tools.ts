@@ -3,15 +3,16 @@
  * while the node starts, and cannot fail the start.
  */
 import type { OperationContext } from "#lib/async/progress.ts";
-import { findTool } from "#release/tools/locations.ts";
+import { commandsPrefix, findTool } from "#release/tools/locations.ts";
 import { runInBackground, startFetch } from "#release/tools/background.ts";
+import { isOnReadOnlyMount } from "#lib/host/paths.ts";
 
 /** Call `finish` once the node is Ready. Otherwise the download is aborted when this process exits. */
 export function prepareCommands(
   context: OperationContext,
   flags: { dataDir: string; start: boolean },
 ): { finish(): Promise<void> } {
-  if (!flags.start) return { finish: async () => undefined };
+  if (!flags.start || isOnReadOnlyMount(commandsPrefix())) return { finish: async () => undefined };
   const { launcher, progress } = context;
   const linking = runInBackground(launcher, ["link-commands", "--for-node", flags.dataDir]).lines();
   // Linking comes first, because it records the directories that it creates for `reset`, and the download uses them too.

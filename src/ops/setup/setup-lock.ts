@@ -1,6 +1,8 @@
 /** Allows one `up` or `join` at a time per data directory. */
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
 import { requireFreePidLock, withPidLock } from "#lib/host/pid-lock.ts";
+import { FatalError } from "#lib/base/errors.ts";
+import { isOnReadOnlyMount } from "#lib/host/paths.ts";
 
 /** A dry run only checks that the lock is free. */
 export async function withSetupLock<T>(
@@ -8,6 +10,11 @@ export async function withSetupLock<T>(
   work: () => Promise<T>,
   { dryRun = false } = {},
 ): Promise<T> {
+  if (isOnReadOnlyMount(dataDir))
+    throw new FatalError(
+      "badDataDir",
+      `${dataDir} is on a read-only file system: mount a writable one there, or choose another --data-dir`,
+    );
   const lock = { directory: dataDir, name: "setup", holder: '"trivet up" or "trivet join"' };
   if (!dryRun) return withPidLock(lock, () => withDataDirectory(dataDir, work));
   requireFreePidLock(lock);

@@ -40,6 +40,8 @@ import type { Note, Problem } from "#ops/diagnostics/problem.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { sandboxProblem, waitReady } from "#ops/status/readiness.ts";
+import { requireMountPoints } from "#ops/service/read-only-root.ts";
+import { needsBootUnit } from "#ops/service/systemd.ts";
 import { prepareCommands } from "./command-tools.ts";
 
 export interface StartOptions {
@@ -79,6 +81,7 @@ export async function checkHost(
 ): Promise<string[]> {
   if (isUnprivileged(context)) return [];
   requireCgroups();
+  requireMountPoints();
   if (needsSpace) requireDisk(dataDir);
   reportProblems(context, dataDir, await platformProblems(dataDir, { cni }));
   const missing = [...missingPackages(), ...(await outdatedCniPackages())];
@@ -179,6 +182,10 @@ export async function startAndWait(
       ? "already running"
       : "started in the background",
   );
+  if (needsBootUnit(options.dataDir))
+    context.progress.line(
+      '  note: /etc is read-only, so the node starts at boot only if a unit of the image runs "trivet up"',
+    );
   await context.progress.step("waiting until the node is Ready", async (report) => {
     const stopWatching = new AbortController();
     // An external CNI plugin can be installed only after the node has started.

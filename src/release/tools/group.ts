@@ -5,7 +5,7 @@
 import { existsSync } from "node:fs";
 import { shellQuote } from "#lib/base/shell.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
-import { findExecutable } from "#lib/host/paths.ts";
+import { findExecutable, isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { runSync } from "#lib/host/subprocess.ts";
 import { script } from "./command-files.ts";
 import { ownerOf, ownershipMarker, removeOwn } from "./locations.ts";
@@ -27,6 +27,7 @@ export function isGroupEnabled(): boolean {
 export function groupObstacle(): string | undefined {
   if (sharesMachineAccounts()) return "a lab node shares its users and groups with the machine";
   if (findExecutable("sudo") === undefined) return "sudo is not installed";
+  if (isOnReadOnlyMount(groupScriptPath)) return "/etc is read-only";
   const foreign = [groupScriptPath, sudoersPath].find((path) => ownerOf(path) === "foreign");
   return foreign && `${foreign} was not written by Trivet`;
 }
@@ -53,9 +54,10 @@ exec ${shellQuote(launcher)} "$@"`;
   write(groupScriptPath, script(trivetGroup, body).text, 0o755);
 }
 
-/** The group and its members remain, for the next node. */
+/** The group and its members remain, for the next node. So does the rule of a read-only image. */
 export function disableGroup(): void {
-  if (isGroupEnabled()) for (const path of [sudoersPath, groupScriptPath]) removeOwn(path);
+  if (isGroupEnabled() && !isOnReadOnlyMount(groupScriptPath))
+    for (const path of [sudoersPath, groupScriptPath]) removeOwn(path);
 }
 
 function sharesMachineAccounts(): boolean {

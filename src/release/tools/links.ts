@@ -4,7 +4,7 @@
  */
 import { existsSync, readdirSync, realpathSync, rmdirSync, rmSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { canonicalPath, defaultDataDir } from "#lib/host/paths.ts";
+import { canonicalPath, defaultDataDir, isOnReadOnlyMount } from "#lib/host/paths.ts";
 import * as v from "valibot";
 import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import { parseJson } from "#lib/base/validate.ts";
@@ -55,6 +55,8 @@ export async function linkCommands(launcher: string, help: CommandHelp, dataDir?
  * no other.
  */
 export function unlinkCommands(launcher: string, dataDir?: string): void {
+  // The links are part of the image.
+  if (isOnReadOnlyMount(commandsPrefix())) return;
   const { dataDirs, directories } = readLinks();
   if (dataDir !== undefined) {
     if (dataDir !== defaultDataDir && !dataDirs.includes(canonicalPath(dataDir))) return;

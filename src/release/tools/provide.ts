@@ -3,6 +3,7 @@ import { dirname } from "node:path";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { Tool } from "./origins.ts";
 import { hostEnvironment } from "#lib/http/host-environment.ts";
+import { isOnReadOnlyMount } from "#lib/host/paths.ts";
 import { downloadPath, findTool, createDirectories } from "./locations.ts";
 import type { FetchEvent } from "./background.ts";
 
@@ -16,6 +17,8 @@ export async function provideTool(
   if (found !== undefined) return found;
   const { fetchTool } = await import("./fetch.ts");
   const file = downloadPath(tool);
+  if (isOnReadOnlyMount(file))
+    throw new Error(`failed to download ${tool}: ${dirname(file)} is read-only; add ${tool} to the image`);
   createDirectories(dirname(file));
   // "asking" reports that the download is starting, and "answered" that a server has responded.
   notify?.("asking");
