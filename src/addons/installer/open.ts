@@ -10,12 +10,10 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { openChart } from "./chart.ts";
 import { parseManifests } from "./documents.ts";
 import type { AddonSource, OpenedSource } from "./source.ts";
-import { listFilesRecursively } from "./source.ts";
+import { listFilesRecursively, manifestExtension, maxManifestBytes } from "./source.ts";
 import { captureToolOutput } from "./tool-output.ts";
 
-const manifestExtension = /\.(ya?ml|json)$/i;
 const kustomizations = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
-const maxManifestBytes = 2 ** 26;
 
 /** `tempDir` is an empty directory that must exist until the source has been rendered. */
 export async function openSource(

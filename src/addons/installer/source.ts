@@ -8,6 +8,9 @@ import type { DynamicClient } from "#addons/manager/custom/dynamic-client.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
 
+export const manifestExtension = /\.(ya?ml|json)$/i;
+export const maxManifestBytes = 2 ** 26;
+
 export interface AddonSource {
   /** A directory, a manifest, a chart's archive or URL, oci://..., REPO/CHART, or a chart's name in `repo`. */
   source: string;

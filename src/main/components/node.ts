@@ -239,6 +239,10 @@ function startKubelet(
       api: node.systemApi,
       credentials,
     },
+    async isPreloaded(name) {
+      const { readFolderRecord } = await import("#cluster/state/folder-records.ts");
+      return Object.values(readFolderRecord(paths.dataDir, "archives")).flat().includes(name);
+    },
     onAnnotations: node.onAnnotations,
     clusterDns: [dnsServiceIP],
     cni: node.cni,

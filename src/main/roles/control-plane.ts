@@ -34,6 +34,7 @@ import type { NodeApi } from "../components/api-server.ts";
 import type { ClusterServices, ControlPlaneContext, StartupPhase } from "../components/context.ts";
 import { startControllers } from "../components/controllers.ts";
 import { startNodeEtcdApi } from "../components/etcd-api.ts";
+import { startFolders } from "../components/folders.ts";
 import { maintainKubeconfigs } from "../components/kubeconfigs.ts";
 import { resignLeadership, startLocalNode } from "../components/local-node.ts";
 import { recordKnownMachines } from "../components/management.ts";
@@ -80,6 +81,7 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
     await startControllers(node, api);
     startReboots(node, api);
     components ??= await startLocalNode(node, api);
+    await startFolders(node);
   }
   const onFailure = components?.renewalFailed;
   node.lifecycle.add(

@@ -11,6 +11,7 @@ import type { Mesh } from "#network/wireguard/mesh.ts";
 import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { watchApiEndpoints } from "#cluster/api-access/api-endpoints.ts";
 import { rejectDuplicateWorker } from "#ops/setup/node-address.ts";
+import { startFolders } from "../components/folders.ts";
 import { startNodeComponents } from "../components/node.ts";
 import { nodeTransport, detectRejection } from "#cluster/api-access/node-transport.ts";
 import { rotationAnnotation } from "#cluster/rotation/records.ts";
@@ -63,6 +64,7 @@ export async function startWorker(node: NodeContext, mesh: Mesh | undefined): Pr
     endpoints = updated;
   });
   lifecycle.add("API endpoint watch", { close: stopWatching });
+  await startFolders(node);
 }
 
 /** The cluster replaces the pods of a removed node, so they must not continue here. */

@@ -51,7 +51,7 @@ export function translateWorkloads(draft: Draft, selection: Selection, timeZone:
         !selection.componentOf(each),
     ),
     "These objects are copied, but Trivet does not watch their files in /var/lib/rancher/k3s/server/manifests.",
-    'Move your files out of that directory. Apply later changes with kubectl, or list the files in "custom-addons".',
+    'Move your files out of that directory. Apply later changes with kubectl, or name their new directory in "manifest-dir".',
   );
 }
 

@@ -148,7 +148,8 @@ class NodeAgent implements Agent {
       workers: this.#workers,
       storage: this.#storage,
       node: () => this.#registration.node,
-      isShared: async (name) => (await this.#imageSharing?.holds(name)) === true,
+      isShared: async (name) =>
+        ((await this.#imageSharing?.holds(name)) || (await options.isPreloaded?.(name))) === true,
       tell: (event) => this.#recordNodeEvent(event),
       freeDisk: async (directory) => (await options.freeDisk?.(directory)) === true,
       onPressures: () => this.#registration.requestStatusUpdate(),

@@ -47,6 +47,8 @@ export interface AgentOptions extends PullOptions {
   serving?: ServingOptions;
   /** If undefined, the node does not share imported images with other nodes. */
   imageSharing?: SharingOptions;
+  /** Whether the image came from the node's image folder. Such a node may be unable to reach the image's registry. */
+  isPreloaded?: (name: string) => Promise<boolean>;
   /** Addresses of the cluster's DNS servers. */
   clusterDns: readonly string[];
   /** Called with the annotations of each version of the Node. */

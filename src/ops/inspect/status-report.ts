@@ -30,6 +30,8 @@ import { readReboot } from "#ops/reboot/record-client.ts";
 import { describeReboot } from "#ops/reboot/record.ts";
 import { releaseStatus } from "#ops/upgrade/release-status.ts";
 import type { ReleaseStatus } from "#ops/upgrade/release-status.ts";
+import { readFolderRecord } from "#cluster/state/folder-records.ts";
+import { readNodeSettings } from "#cluster/state/node-settings.ts";
 
 export type Resilience = ResilienceReport | { notChecked: string };
 
@@ -78,6 +80,7 @@ export async function collectStatus(identity: NodeIdentity, options: ReportOptio
   const warnings = [
     fullDiskProblem(dataDir),
     ...ranges.warnings,
+    ...folderWarnings(dataDir),
     ...(status?.warnings ?? []),
     status && isolationWarning(status),
   ].filter((each) => each !== undefined);
@@ -107,6 +110,7 @@ export async function collectWorkerStatus(identity: NodeIdentity, { dataDir, ver
     problem && `${problem.isRevoked ? "" : "failed to reach the API: "}${problem.message}`,
     sandbox,
     ...ranges.warnings,
+    ...folderWarnings(dataDir),
   ].filter((each) => each !== undefined);
   const report = {
     node: identity.name,
@@ -120,6 +124,16 @@ export async function collectWorkerStatus(identity: NodeIdentity, { dataDir, ver
     ...(ranges.notes.length > 0 && { notes: ranges.notes }),
   };
   return { report, isHealthy: running && !problem?.isRevoked && sandbox === undefined };
+}
+
+/** The record outlasts the setting of a folder. */
+function folderWarnings(dataDir: string): string[] {
+  const problems = Object.entries(readFolderRecord(dataDir, "problems"));
+  if (problems.length === 0) return [];
+  const { "image-dir": imageDir, "manifest-dir": manifestDir } = readNodeSettings(dataDir);
+  return (imageDir ?? manifestDir) === undefined
+    ? []
+    : problems.map(([path, message]) => `${path}: ${message}`);
 }
 
 /** A conflict can cut the node off before it has reported the conflict, so the command checks its own host too. */

@@ -30,10 +30,13 @@ const createOnlyVersion = String(Number.MAX_SAFE_INTEGER);
 
 export class DynamicClient {
   readonly client: ApiClient;
-  readonly #writeOptions: { fenceTerm?: number; dryRun?: boolean };
+  readonly #writeOptions: { fenceTerm?: number; dryRun?: boolean; fieldManager?: string };
   readonly #discoveryCache = new Map<string, ServedResource[]>();
 
-  constructor(client: ApiClient, writeOptions: { fenceTerm: number } | { dryRun: true }) {
+  constructor(
+    client: ApiClient,
+    writeOptions: { fenceTerm: number } | { dryRun: true } | { fieldManager: string },
+  ) {
     this.client = client;
     this.#writeOptions = writeOptions;
   }
@@ -84,7 +87,7 @@ export class DynamicClient {
     const precondition =
       live === undefined ? { resourceVersion: createOnlyVersion } : { uid: live.metadata.uid };
     const body = { ...object, metadata: { ...object.metadata, ...precondition } };
-    const options = { ...this.#writeOptions, fieldManager, force: true };
+    const options = { fieldManager, ...this.#writeOptions, force: true };
     return this.client.patch(await this.requireResource(object), namespace, name, "apply", body, options);
   }
 

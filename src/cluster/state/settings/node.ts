@@ -43,11 +43,23 @@ export const nodeSettings = {
       value.path,
       "a KubeletConfiguration: reservations, eviction, shutdown, static pods",
     ),
+    "image-dir": setting(
+      "<directory>",
+      value.path,
+      "import the image archives in this directory, at start and when they change",
+    ),
     "host-layout": setting(
       "<layout>",
       oneOf("standard", "private"),
       '"standard" provides the host paths of a kubeadm node, and "private" does not (default: as in the cluster; standard in a new one)',
       { isKept: true },
+    ),
+  }),
+  ...section("Node", "control-plane", "at restart", {
+    "manifest-dir": setting(
+      "<directory>",
+      value.path,
+      "apply the manifests in this directory, at start and when they change",
     ),
   }),
   ...section("Networking", "node", "at restart", {

@@ -20,7 +20,7 @@ export interface ImageCollectorOptions {
   pods(): Pod[];
   /** Called only if garbage collection is due. */
   isEnabled(): Promise<boolean>;
-  /** Returns whether image sharing keeps an import with this name on every node. */
+  /** Returns whether image sharing or the image folder keeps an import with this name on the node. */
   isShared(name: string): Promise<boolean>;
   onRemoval?(reason: "age" | "space"): void;
 }

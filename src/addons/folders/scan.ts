@@ -1,0 +1,40 @@
+/** Lists the files of an image or manifest folder. One unreadable entry does not hide the others. */
+import type { Stats } from "node:fs";
+import { readdir, stat } from "node:fs/promises";
+import { join } from "node:path";
+import { errorMessage } from "#lib/base/errors.ts";
+
+export interface Listing {
+  /** The stamp of each file by path, in name order. */
+  files: Map<string, string>;
+  /** An error message by path. */
+  problems: Map<string, string>;
+}
+
+/** Follows links and subdirectories. Omits hidden files, and a file NAME if NAME.skip exists. */
+export async function scanFolder(folder: string | undefined): Promise<Listing> {
+  const listing: Listing = { files: new Map(), problems: new Map() };
+  const visited = new Set<string>();
+  async function visit(path: string): Promise<void> {
+    try {
+      const stats = await stat(path);
+      if (stats.isFile()) return void listing.files.set(path, stampOf(stats));
+      const id = `${stats.dev}:${stats.ino}`;
+      if (visited.has(id)) return;
+      visited.add(id);
+      const names = (await readdir(path)).sort();
+      for (const name of names)
+        if (!/^\.|\.skip$|^lost\+found$/.test(name) && !names.includes(`${name}.skip`))
+          await visit(join(path, name));
+    } catch (error) {
+      listing.problems.set(path, `failed to read: ${errorMessage(error)}`);
+    }
+  }
+  if (folder !== undefined) await visit(folder);
+  return listing;
+}
+
+/** Changes whenever a file is written or replaced. */
+export function stampOf({ ino, size, mtimeMs, ctimeMs }: Stats): string {
+  return [ino, size, mtimeMs, ctimeMs].join();
+}
