@@ -9,6 +9,7 @@ import { sourceFilesWith } from "./source-files.test-support.ts";
 const listeners: Record<string, { test: string } | { open: string }> = {
   "addons/registry/auth-proxy.ts": { test: "addons/registry/access.test.ts" },
   "apiserver/server/listener/listener.ts": { test: "main/routes.test.ts" },
+  "cluster/membership/founders.ts": { test: "cluster/membership/founders.test.ts" },
   "datastore/etcd/grpc/server.ts": { test: "main/routes.test.ts" },
   "datastore/replica/peers/peer-transport.ts": { test: "main/routes.test.ts" },
   "network/wireguard/exchange-server.ts": { test: "network/wireguard/exchange-server.test.ts" },

@@ -56,6 +56,11 @@ export const settings = {
       list(value.apiEndpoint),
       "join the cluster of these control-plane nodes instead of creating one",
     ),
+    founders: setting(
+      "<ips>",
+      value.founders,
+      "for machines with one configuration: create a cluster if no machine at these addresses has a node, and otherwise join it",
+    ),
   }),
   ...section("Joining", "cluster", "immediately", {
     "token-file": setting(

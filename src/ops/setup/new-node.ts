@@ -134,7 +134,7 @@ export async function bootstrapNode(bootstrap: Bootstrap, { context, dataDir }: 
 }
 
 /** Waits up to a second between join attempts, with jitter so that hosts that booted together do not retry together. */
-function createRetryDelay(
+export function createRetryDelay(
   seconds: number,
   report: (detail: string) => void,
 ): (reason: string) => Promise<void> {

@@ -290,6 +290,8 @@ test("node.json has the value of every immutable setting", async (t) => {
   const { dataDir } = await setUp(t);
   assert.deepEqual(
     Object.keys(immutableValues(readIdentity(dataDir)!)),
-    settingKeys.filter((key) => settings[key].takesEffect === "at creation" && key !== "join"),
+    settingKeys.filter(
+      (key) => settings[key].takesEffect === "at creation" && key !== "join" && key !== "founders",
+    ),
   );
 });

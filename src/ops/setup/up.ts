@@ -95,7 +95,9 @@ export function joinNode(request: SetupRequest, target: string): Promise<SetupOu
 async function createNode(run: Run, joinToken?: JoinUrl): Promise<SetupOutcome> {
   const { context, dataDir, input } = run;
   requireNoDatastore(dataDir);
-  const bootstrap = planBootstrap(input, run, joinToken);
+  const hasFounders = input.all.founders !== undefined && !input.all.join?.length && joinToken === undefined;
+  const all = hasFounders ? await (await import("./founders.ts")).resolveFounders(input, run) : input.all;
+  const bootstrap = planBootstrap({ ...input, all }, run, joinToken);
   const { node, role, endpoints } = bootstrap;
   if (run.start && role !== "witness") requireFreeHost(dataDir);
   const isJoining = endpoints.length > 0;

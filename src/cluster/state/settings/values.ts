@@ -83,6 +83,13 @@ export function parseNodeAddress(input: string): string | undefined {
   return isIP(input) === 0 || /%|^fe80:|^::$/i.test(input) ? undefined : canonicalAddress(input);
 }
 
+/** A single founder could not learn from anyone that it replaces a machine. */
+export const founders = checked(list(scalar("an IP address", string, parseNodeAddress)), (addresses) =>
+  addresses.length < 2 || new Set(addresses).size < addresses.length
+    ? "takes at least two addresses, without duplicates"
+    : undefined,
+);
+
 export const ipFamilies = checked(
   list(
     scalar("ipv4 or ipv6", { enum: ["ipv4", "ipv6", "IPv4", "IPv6"] }, (input) =>

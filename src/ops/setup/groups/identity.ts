@@ -103,8 +103,11 @@ const join = groupOf("join", (join = [], { identity }) => {
   return { facts, rejection: `this node created its own cluster: ${hint}` };
 });
 
+/** An existing node ignores `founders`. */
+const founders = groupOf("founders", () => ({ facts: [] }));
+
 const immutableGroups = settingKeys
-  .filter((key) => settings[key].takesEffect === "at creation" && key !== "join")
+  .filter((key) => settings[key].takesEffect === "at creation" && key !== "join" && key !== "founders")
   .map((key) =>
     groupOf(key, (value, { identity }) => {
       const facts = singleItem([value].flat().map(String).join());
@@ -115,7 +118,7 @@ const immutableGroups = settingKeys
     }),
   );
 
-export const identityGroups = [...immutableGroups, join, address, etcdApi, datastore];
+export const identityGroups = [...immutableGroups, join, founders, address, etcdApi, datastore];
 
 function datastoreItems(settings: DatastoreSettings | undefined): SettingItem[] {
   return settings ? [{ id: "", text: settings.endpoints.join(", "), digest: digestOf(settings) }] : [];
