@@ -12,7 +12,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        group: [scenarios, packages, platforms, machines, replication, faults, crashes, sequences]
+        group: [scenarios, packages, platforms, machines, replication, appliances, faults, crashes, sequences]
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:

@@ -1,7 +1,16 @@
 /** One user-mode Linux guest. Its state is stored in files, so the guest can outlive the process that started it. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { closeSync, globSync, mkdirSync, openSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  openSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { waitUntil } from "#lib/async/wait.ts";
@@ -40,6 +49,8 @@ export class Guest {
   readonly address: string;
   readonly directory: string;
   readonly disk: string;
+  /** If this file exists, the guest has it as /dev/ubdb, and its root is read-only. */
+  readonly dataDisk: string;
   readonly consoleLog: string;
   readonly #number: number;
 
@@ -50,6 +61,7 @@ export class Guest {
     this.address = `192.0.2.1${number}`;
     this.directory = join(stateDir, this.name);
     this.disk = join(this.directory, "disk");
+    this.dataDisk = join(this.directory, "data");
     this.consoleLog = join(this.directory, "console.log");
   }
 
@@ -144,7 +156,8 @@ export class Guest {
       `vec0:transport=tap,gro=1,ifname=${this.name},mac=02:00:00:00:00:0${this.#number}`,
       `systemd.hostname=${this.name}`,
       `mem=${memoryMb}M`,
-      ..."root=/dev/ubda rw rootflags=discard uml_dir=/dev/shm drbd.minor_count=1".split(" "),
+      ...(existsSync(this.dataDisk) ? [`ubdb=${this.dataDisk}`, "ro"] : ["rw"]),
+      ..."root=/dev/ubda rootflags=discard uml_dir=/dev/shm drbd.minor_count=1".split(" "),
       ..."apparmor=0 audit=0 con=null con0=null,fd:1 con1=null ssl=null".split(" "),
       // With io_uring, user-mode Linux 6.12 corrupts the memory of processes. Linux 6.1 ignores the parameter.
       "sysctl.kernel.io_uring_disabled=2",

@@ -57,6 +57,7 @@ export function groupsOf(tier: Tier): Map<string, string[]> {
         ["platforms", find("e2e/install/platforms/*.slow.ts")],
         ["machines", find("e2e/install/machines/*.slow.ts")],
         ["replication", find("e2e/storage/replicated/*.slow.ts")],
+        ["appliances", find("e2e/guests/*.slow.ts")],
         ["faults", find("e2e/ha/**/*.slow.ts")],
         ["crashes", find("e2e/node/**/*.slow.ts")],
         ["sequences", find("e2e/sequences/*.slow.ts")],
