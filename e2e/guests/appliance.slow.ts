@@ -113,6 +113,12 @@ describe("three machines from one image", { skip: skipUnlessRoot }, () => {
     await waitForOneCluster();
   });
 
+  test("a rolling reboot accepts the nodes", async () => {
+    await waitFor("a healthy cluster", () =>
+      second.must("trivet reboot --cluster --dry-run").then(() => true),
+    );
+  });
+
   test("the first machine's replacement creates no cluster while the others are off, and then joins theirs", async () => {
     await first.cutPower();
     await waitFor("the removal of the first node", () =>

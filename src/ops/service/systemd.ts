@@ -124,13 +124,11 @@ function scopeFlags(): string[] {
   return unitDirectory() === unitDirectories.runtime ? ["--runtime"] : [];
 }
 
-/** Returns whether the node's unit is gone after a reboot, and no unit of the image is known to start the node. */
+/** On a read-only root, the node's own unit is gone after a reboot, and the image's `trivet-up` starts the node. */
+export function nodeStartsAtBoot(dataDir: string): boolean {
+  return [unitName(dataDir), "trivet-up"].some((name) => startsAtBoot(`${name}.service`));
+}
+
 export function needsBootUnit(dataDir: string): boolean {
-  const isInUnit = process.env["INVOCATION_ID"] !== undefined;
-  return (
-    isSystemdAvailable() &&
-    scopeFlags().length > 0 &&
-    !isInUnit &&
-    !startsAtBoot(`${unitName(dataDir)}.service`)
-  );
+  return isSystemdAvailable() && scopeFlags().length > 0 && !nodeStartsAtBoot(dataDir);
 }

@@ -184,7 +184,7 @@ export async function startAndWait(
   );
   if (needsBootUnit(options.dataDir))
     context.progress.line(
-      '  note: /etc is read-only, so the node starts at boot only if a unit of the image runs "trivet up"',
+      '  note: /etc is read-only, so the node starts at boot only if the image has a unit trivet-up.service that runs "trivet up"',
     );
   await context.progress.step("waiting until the node is Ready", async (report) => {
     const stopWatching = new AbortController();

@@ -1,8 +1,7 @@
 /** Inspects and reboots the local machine, for a rolling reboot. */
 import { existsSync } from "node:fs";
 import { bootId } from "#lib/host/pid-file.ts";
-import { hasUnit, systemctl, systemd } from "#ops/service/systemd.ts";
-import { startsAtBoot, unitName } from "#ops/service/systemd-units.ts";
+import { hasUnit, nodeStartsAtBoot, systemctl, systemd } from "#ops/service/systemd.ts";
 import type { NodeFacts } from "./steps.ts";
 
 /** Debian and Ubuntu write the first after an update, and SUSE the second. */
@@ -10,7 +9,7 @@ const rebootRequests = ["/run/reboot-required", "/run/reboot-needed"];
 
 export function readBootFacts(dataDir: string, name: string): NonNullable<NodeFacts["boot"]> {
   // This also excludes a node in a lab or a container, whose machine is not its own.
-  const isManaged = hasUnit(dataDir) && startsAtBoot(unitName(dataDir)) && systemd(dataDir).isActive();
+  const isManaged = hasUnit(dataDir) && nodeStartsAtBoot(dataDir) && systemd(dataDir).isActive();
   return {
     id: bootId(),
     isRebootRequired: rebootRequests.some((path) => existsSync(path)),
