@@ -14,7 +14,6 @@ const targetSchema = v.object({
   role: v.picklist(["control-plane", "worker", "witness"]),
   bootId: v.string(),
 });
-export type Target = v.InferOutput<typeof targetSchema>;
 
 export const rebootSchema = v.object({
   /** Each write increases it by one, or is refused. */
