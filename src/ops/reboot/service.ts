@@ -34,7 +34,7 @@ export class RebootService {
   #isLeading = false;
   #watch: Watch | undefined;
   #driver: ChildProcess | undefined;
-  #inspectedMs = -Infinity;
+  #inspectionDueMs = 0;
 
   constructor(options: ServiceOptions) {
     const { backend, clock, logger } = (this.#options = options);
@@ -44,6 +44,8 @@ export class RebootService {
     );
     this.#unsubscribe = backend.onLeadership(({ leading }) => {
       this.#isLeading = leading;
+      // The former leader is probably restarting, and could not be inspected now.
+      this.#inspectionDueMs = clock.monotonicMs() + windowCheckMs;
       this.restartDriver();
     });
   }
@@ -74,10 +76,12 @@ export class RebootService {
     );
     const reboot = await readStored(backend, rebootKey, rebootSchema);
     const window = this.#options.window();
-    const isInspectionDue = clock.monotonicMs() - this.#inspectedMs >= inspectionIntervalMs;
+    const isInspectionDue = clock.monotonicMs() >= this.#inspectionDueMs;
     if (reboot?.state === "running") await this.#runDriver([]);
-    else if (isInspectionDue && isWindowOpen(window, clock.nowMs()))
+    else if (isInspectionDue && isWindowOpen(window, clock.nowMs())) {
       await this.#runDriver(["--window", window]);
+      this.#inspectionDueMs = clock.monotonicMs() + inspectionIntervalMs;
+    }
     return windowCheckMs;
   }
 
@@ -87,7 +91,6 @@ export class RebootService {
     driver.stdin?.on("error", () => undefined);
     const [code] = (await once(driver, "exit").finally(() => (this.#driver = undefined))) as [number | null];
     if (code !== 0) throw new Error(`the driver exited with ${code ?? driver.signalCode}`);
-    this.#inspectedMs = this.#options.clock.monotonicMs();
   }
 }
 
