@@ -6,15 +6,14 @@
  *     npm run bench -- sizing [--quick] [--seconds 120]
  */
 import { existsSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { hostCgroups } from "#lab/cgroups.ts";
 import { labSummary } from "#lab/cluster.ts";
 import type { Lab } from "#lab/lab.ts";
 import { defaultDataDir } from "#lib/host/paths.ts";
-import { must } from "../e2e/harness/harness.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
 import { startLab } from "./lab/lab.ts";
+import { measureUpstream } from "./sizing/upstream.ts";
 import { measureAtScale } from "./sizing/workload.ts";
 import type { Usage } from "./sizing/workload.ts";
 import { printTable } from "./table.ts";
@@ -45,13 +44,8 @@ for (const { scale, limitMib } of sizes) {
   logProgress(rows.at(-1)!.join(" | "));
   if (!hasUpstream) continue;
   logProgress(`upstream at ${scale} times the usual size`);
-  const script = [
-    ...process.execArgv,
-    join(import.meta.dirname, "sizing/upstream.ts"),
-    `${scale}`,
-    `${seconds}`,
-  ];
-  const upstream = JSON.parse(await must(process.execPath, script, { timeoutMs: 3_600_000 })) as Usage[];
+  const workload = import.meta.resolve("./sizing/workload.ts");
+  const upstream = await measureUpstream(workload, measureAtScale, { scale, seconds });
   rows.push([
     `${scale}`,
     "upstream's four processes",

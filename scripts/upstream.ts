@@ -103,13 +103,14 @@ export function startUpstreamControllers(options: {
   authority: KeyAndCertificate;
   /** The private key that signs ServiceAccount tokens, in PEM format. */
   tokenKey: string;
+  clientQps?: number | undefined;
 }): RunningProgram[] {
-  const { directory, kubeconfigPath, authority, tokenKey } = options;
+  const { directory, kubeconfigPath, authority, tokenKey, clientQps = 300 } = options;
   const ca = write(directory, "ca.crt", authority.certificate);
   const common = {
     kubeconfig: kubeconfigPath,
-    "kube-api-qps": "300",
-    "kube-api-burst": "600",
+    "kube-api-qps": String(clientQps),
+    "kube-api-burst": String(2 * clientQps),
     // These gates are on by default in Trivet's Kubernetes version.
     "feature-gates":
       "DeploymentReplicaSetTerminatingReplicas=true,HPAConfigurableTolerance=true,NominatedNodeNameForExpectation=true",
@@ -137,6 +138,8 @@ export async function startUpstream(options: {
   port: number;
   serviceCidr: string;
   controllers: boolean;
+  /** The rate limit of the controllers' and the scheduler's clients. */
+  clientQps?: number;
   /** Additional kube-apiserver flags. */
   flags?: Readonly<Record<string, string>>;
   /** The etcd flags of kube-apiserver. By default, a dedicated etcd is started. */
@@ -205,7 +208,7 @@ export async function startUpstream(options: {
     // Start these only now, because kube-controller-manager exits after waiting 10 s for the API server.
     if (options.controllers)
       running.push(
-        ...startUpstreamControllers({ directory, kubeconfigPath, authority, tokenKey: tokens.privateKey }),
+        ...startUpstreamControllers({ ...options, kubeconfigPath, authority, tokenKey: tokens.privateKey }),
       );
   } catch (error) {
     await close();

@@ -7,10 +7,23 @@ const tickMs = 10;
 
 /** Returns the cumulative CPU time of a process, or of one of its threads. */
 export function cpuMsOf(pid: number, thread?: number): number {
-  const stat = readFileSync(`/proc/${pid}/${thread === undefined ? "" : `task/${thread}/`}stat`, "utf8");
-  // Fields 14 and 15 are utime and stime. The command name before them may contain spaces.
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[11]) + Number(fields[12])) * tickMs;
+  const [user = 0, system = 0] = ticksOf(`${pid}/${thread === undefined ? "" : `task/${thread}`}`);
+  return (user + system) * tickMs;
+}
+
+/** Includes the child processes that have exited, such as `nft`. */
+export function familyCpuMsOf(pid: number): number {
+  return ticksOf(`${pid}`).reduce((sum, ticks) => sum + ticks) * tickMs;
+}
+
+/** Returns fields 14 to 17: utime, stime, cutime and cstime. The command name before them may contain spaces. */
+function ticksOf(task: string): number[] {
+  const stat = readFileSync(`/proc/${task}/stat`, "utf8");
+  return stat
+    .slice(stat.lastIndexOf(")") + 2)
+    .split(" ")
+    .slice(11, 15)
+    .map(Number);
 }
 
 /** Returns the CPU time of the live threads from schedstat, whose nanosecond resolution suits idle processes. */

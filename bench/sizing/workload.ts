@@ -1,20 +1,15 @@
 /** Fills a control plane with hollow nodes, pods and CRDs, and measures its processes while the pods are replaced. */
 import { setTimeout as delay } from "node:timers/promises";
-import { createClient } from "#kube/client/client.ts";
-import { httpsTransport } from "#kube/client/https-transport.ts";
-import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ApiClient, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import { isReady } from "#lab/drill/cluster.ts";
-import { HollowAgents } from "#lab/hollow/agents.ts";
-import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { structural } from "../../e2e/api/large-crds.ts";
-import { quiet } from "../../e2e/harness/containers.ts";
 import { waitFor } from "../../e2e/harness/harness.ts";
 import { memoryOf, peakResidentMb } from "../datastore/process-memory.ts";
 import { scheduledMsOf } from "../datastore/process-time.ts";
+import { addApplication, addHollowNodes, namespace } from "./hollow-cluster.ts";
 
 export interface Usage {
   residentMb: number;
@@ -29,9 +24,6 @@ type CustomResource = ResourceName & { kind: string };
 const usual = { nodes: 3, deployments: 20, replicas: 5, crds: 50, objectsPerCrd: 2 };
 /** Each pod is replaced once in this time. */
 const podLifetimeMs = 1_200_000;
-const namespace = "default";
-const timeoutMs = 120_000;
-const deployments = { group: "apps", version: "v1", plural: "deployments" };
 const crds = { group: "apiextensions.k8s.io", version: "v1", plural: "customresourcedefinitions" };
 
 /** Waits `seconds` for the control plane to settle, and then measures for as long. */
@@ -41,23 +33,13 @@ export async function measureAtScale(
   { scale, seconds }: { scale: number; seconds: number },
 ): Promise<Usage[]> {
   await using stack = new AsyncDisposableStack();
-  const transport = httpsTransport({ ...readKubeconfig(kubeconfig).transport, pingIntervalMs: timeoutMs });
-  stack.defer(() => transport.close());
-  const client = createClient({ transport: transport.handler, userAgent: "sizing", deadlineMs: timeoutMs });
-  const ports = { clock: systemClock, random: systemRandom, logger: quiet };
-  const agents = new HollowAgents({
-    ...ports,
-    client,
-    count: scale * usual.nodes,
-    delays: { startMs: 0, stopMs: 0 },
-  });
-  stack.defer(() => agents.stop());
-  await agents.start();
+  const { client } = stack.use(await addHollowNodes(kubeconfig, { nodes: scale * usual.nodes }));
   // kube-apiserver delays the writes to a new CRD by two seconds, so all CRDs come first.
   const custom: CustomResource[] = [];
   for (let index = 0; index < scale * usual.crds; index++) custom.push(await addCrd(client, index));
   for (const resource of custom) await addObjects(client, resource);
-  for (let index = 0; index < scale * usual.deployments; index++) await addDeployment(client, `web-${index}`);
+  for (let index = 0; index < scale * usual.deployments; index++)
+    await addApplication(client, `web-${index}`, usual.replicas);
   const pods = await waitFor("all pods", async () => {
     const { items } = await client.list<Pod>(resources.pods, { namespace });
     return items.filter(isReady).length === scale * usual.deployments * usual.replicas && items;
@@ -108,25 +90,4 @@ async function addObjects(api: ApiClient, { kind, ...resource }: CustomResource)
       spec: { name },
     });
   }
-}
-
-async function addDeployment(api: ApiClient, name: string): Promise<void> {
-  const metadata = { namespace, name };
-  const labels = { app: name };
-  const spec = {
-    nodeSelector: { "hollow.trivet.dev/node": "true" },
-    containers: [{ name: "main", image: "web" }],
-  };
-  await api.create<KubeObject>(resources.services, {
-    metadata,
-    spec: { selector: labels, ports: [{ port: 80 }] },
-  });
-  await api.create<KubeObject>(deployments, {
-    metadata,
-    spec: {
-      replicas: usual.replicas,
-      selector: { matchLabels: labels },
-      template: { metadata: { labels }, spec },
-    },
-  });
 }
