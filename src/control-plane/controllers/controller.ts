@@ -20,8 +20,8 @@ export interface View {
   list<T extends KubeObject>(resource: Resource<T>, namespace?: string): T[];
   /** Returns all cached resources. The list changes as CRDs are added and removed. */
   resources(): readonly Resource[];
-  /** Looks up objects in one of the indexes in `viewIndexes`. */
-  byIndex<T extends KubeObject>(resource: Resource<T>, index: string, value: string): T[];
+  /** Returns the objects that have all the values in one of the indexes in `viewIndexes`. */
+  byIndex<T extends KubeObject>(resource: Resource<T>, index: string, ...values: string[]): T[];
 }
 
 export type Action =

@@ -5,6 +5,7 @@ import type { ServiceSpec } from "#kube/kinds/types/core-v1.d.ts";
 import type { Pod, ResourceClaim, ResourceSlice } from "#kube/kinds/resources.ts";
 import { controllerOf, orphanIndexKey } from "./owner.ts";
 import { claimKeysOfPod } from "./pod.ts";
+import { labelsIndex, selectorIndex } from "./selector.ts";
 
 /**
  * - controller: objects by the UID of their controller, or by `orphanIndexKey` if they have none.
@@ -14,6 +15,7 @@ import { claimKeysOfPod } from "./pod.ts";
  * - podBlock: nodes by their pod CIDRs.
  * - devices: pods by the keys of their ResourceClaims; ResourceClaims and ResourceSlices by pool.
  * - claims: pods by the keys of their PVCs.
+ * - labels, selector: see `selector.ts`.
  * - node: pods and VolumeAttachments by node name.
  */
 export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readonly string[]>> = {
@@ -21,6 +23,8 @@ export const viewIndexes: Readonly<Record<string, (object: KubeObject) => readon
     const owner = controllerOf(object);
     return [owner?.uid ?? orphanIndexKey(object.metadata.namespace)];
   },
+  labels: labelsIndex,
+  selector: selectorIndex,
   owner: (object) => (object.metadata.ownerReferences ?? []).map((each) => each.uid),
   job(object) {
     if (object.kind !== "Pod") return [];

@@ -1,4 +1,5 @@
 /** Reads controller references, and keeps them in line with the owners' selectors by adopting and releasing objects. */
+import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { apiVersionOf } from "#kube/kinds/object.ts";
 import type { Identified, KubeObject, OwnerReference, Resource } from "#kube/kinds/object.ts";
@@ -6,7 +7,7 @@ import type { LabelSelector } from "#kube/kinds/types/meta-v1.d.ts";
 import { find, ignoreNotFound, ignoring, keyOf, patch } from "./controller.ts";
 import type { Plan, View } from "./controller.ts";
 import { forEachIndependently } from "./independently.ts";
-import { selects } from "./selector.ts";
+import { selecting } from "./selector.ts";
 
 /**
  * Returns the matching candidates that the owner controls, after adopting the orphans that match and releasing the
@@ -97,19 +98,13 @@ export function controllerKeys({ group, kind }: Resource, object: KubeObject): I
 }
 
 /** Returns a trigger's keys: those of an object's controller, or of all owners that could adopt the object. */
-export function ownersOfPod<T extends KubeObject>(
-  resource: Resource<T>,
-  matches: (owner: T, pod: KubeObject) => boolean,
-): (pod: KubeObject, view: View) => Iterable<string> {
-  return (pod, view) => {
-    if (!isOrphan(pod)) return controllerKeys(resource, pod);
-    const owners = view.list(resource, pod.metadata.namespace);
-    return owners.filter((owner) => matches(owner, pod)).map(keyOf);
-  };
+export function ownersOfPod(resource: Resource): (pod: KubeObject, view: View) => Iterable<string> {
+  return (pod, view) =>
+    isOrphan(pod) ? selecting(view, resource, pod).map(keyOf) : controllerKeys(resource, pod);
 }
 
 export function selectsObject(owner: { spec: { selector?: LabelSelector } }, object: KubeObject): boolean {
-  return selects(owner.spec.selector, object.metadata.labels);
+  return matchesLabelSelector(owner.spec.selector, object.metadata.labels);
 }
 
 export function isTerminating({ metadata }: KubeObject): boolean {

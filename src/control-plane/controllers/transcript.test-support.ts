@@ -87,8 +87,10 @@ export class World implements View {
     ) as T[];
   }
 
-  byIndex<T extends KubeObject>(resource: Resource<T>, index: string, value: string): T[] {
-    return this.list(resource).filter((each) => viewIndexes[index]!(each).includes(value));
+  byIndex<T extends KubeObject>(resource: Resource<T>, index: string, ...values: string[]): T[] {
+    return this.list(resource).filter((each) =>
+      values.every((value) => viewIndexes[index]!(each).includes(value)),
+    );
   }
 
   #runOnce(controller: Controller, key: string): void {

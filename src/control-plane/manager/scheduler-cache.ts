@@ -8,7 +8,7 @@ import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import type { View } from "#control-plane/controllers/controller.ts";
 import { controllerOf } from "#control-plane/controllers/owner.ts";
 import { isPodFinished } from "#control-plane/controllers/pod.ts";
-import { selects } from "#control-plane/controllers/selector.ts";
+import { selecting } from "#control-plane/controllers/selector.ts";
 import {
   assignedTo,
   isEquivalentForScheduling,
@@ -22,7 +22,7 @@ import { priorityOf } from "#control-plane/scheduler/types.ts";
 import type { NodeInfo, Snapshot } from "#control-plane/scheduler/types.ts";
 import { reservedFor, selectedNodeAnnotation } from "#control-plane/scheduler/volume-demand.ts";
 import type { VolumeBindings } from "#control-plane/scheduler/volume-demand.ts";
-import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
+import { matchesLabelSelector, matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import {
   csiDrivers,
@@ -291,11 +291,10 @@ export class SchedulerCache {
 
   /** Returns a matcher for pods with the same Services and controller, or undefined if the pod has neither. */
   #siblings(pod: Pod): { key: string; includes(other: Pod): boolean } | undefined {
-    const { namespace, labels } = pod.metadata;
+    const { namespace } = pod.metadata;
     const matchers: ((other: KubeObject) => boolean)[] = [];
     const selectors: unknown[] = [];
-    for (const { spec } of this.#view.list(services, namespace)) {
-      if (!matchesSelectorMap(spec.selector, labels)) continue;
+    for (const { spec } of selecting(this.#view, services, pod)) {
       selectors.push(spec.selector);
       matchers.push((other) => matchesSelectorMap(spec.selector, other.metadata.labels));
     }
@@ -315,7 +314,7 @@ export class SchedulerCache {
       )?.spec.selector;
       if (selector !== undefined) {
         selectors.push(selector);
-        matchers.push((other) => selects(selector, other.metadata.labels));
+        matchers.push((other) => matchesLabelSelector(selector, other.metadata.labels));
       }
     }
     if (matchers.length === 0) return undefined;

@@ -93,8 +93,8 @@ export class SharedView implements View {
     return this.#informer(resource).list(namespace);
   }
 
-  byIndex<T extends KubeObject>(resource: Resource<T>, index: string, value: string): T[] {
-    return this.#informer(resource).byIndex(index, value);
+  byIndex<T extends KubeObject>(resource: Resource<T>, index: string, ...values: string[]): T[] {
+    return this.#informer(resource).byIndex(index, ...values);
   }
 
   /** Stores the response to a write, so that plans see it before the watch event arrives. */

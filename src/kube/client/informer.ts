@@ -35,7 +35,8 @@ export interface InformerOptions<T extends KubeObject> {
 
 /** An informer that also has indexes and accepts the results of its owner's writes. */
 export interface IndexedInformer<T extends KubeObject = KubeObject> extends Informer<T> {
-  byIndex(index: string, value: string): T[];
+  /** Returns the objects that have all the values. */
+  byIndex(index: string, ...values: string[]): T[];
   /** Caches the response to a write immediately, unless the cached object is already newer. */
   apply(object: T): void;
   /** Immediately removes an object that this process has permanently deleted, and ignores stale events for it. */
@@ -112,8 +113,8 @@ class ListWatch<T extends KubeObject> implements IndexedInformer<T> {
     return this.#store.list(namespace);
   }
 
-  byIndex(index: string, value: string): T[] {
-    return this.#store.byIndex(index, value);
+  byIndex(index: string, ...values: string[]): T[] {
+    return this.#store.byIndex(index, ...values);
   }
 
   apply(object: T): void {

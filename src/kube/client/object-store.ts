@@ -44,10 +44,17 @@ export class ObjectStore<T extends KubeObject> {
     return [...(this.#byNamespace.get(namespace)?.values() ?? [])];
   }
 
-  byIndex(index: string, value: string): T[] {
-    const values = this.#indexes.get(index);
-    if (values === undefined) throw new Error(`informer index ${index} does not exist`);
-    return [...(values.get(value)?.values() ?? [])];
+  /** Returns the objects that have all the values. The work depends only on the rarest one. */
+  byIndex(index: string, ...values: string[]): T[] {
+    const byValue = this.#indexes.get(index);
+    if (byValue === undefined) throw new Error(`informer index ${index} does not exist`);
+    const [rarest, ...others] = values
+      .map((value) => byValue.get(value))
+      .sort((a, b) => (a?.size ?? 0) - (b?.size ?? 0));
+    if (rarest === undefined) return [];
+    const found: T[] = [];
+    for (const [key, object] of rarest) if (others.every((each) => each?.has(key))) found.push(object);
+    return found;
   }
 
   put(object: T): void {

@@ -45,8 +45,12 @@ export function matchesSelectorMap(
   selector: Readonly<Record<string, string>> | undefined,
   labels: Labels,
 ): boolean {
-  const entries = Object.entries(selector ?? {});
-  return entries.length > 0 && entries.every(([key, value]) => labels?.[key] === value);
+  let isEmpty = true;
+  for (const key in selector) {
+    if (labels?.[key] !== selector[key]) return false;
+    isEmpty = false;
+  }
+  return !isEmpty;
 }
 
 /** Converts a LabelSelector to requirements. Returns undefined for an absent selector, which selects nothing. */

@@ -123,7 +123,7 @@ function patchReadSpec(controller: Controller, kind: string, change: (spec: Fiel
       get: (resource, namespace, name) => alter(view.get(resource, namespace, name)),
       list: (resource, namespace) => view.list(resource, namespace),
       resources: () => view.resources(),
-      byIndex: (resource, index, value) => view.byIndex(resource, index, value),
+      byIndex: (resource, index, ...values) => view.byIndex(resource, index, ...values),
     };
     return plan(alteredView, key, ...times);
   };

@@ -1,11 +1,11 @@
 /** Sets the rules of each aggregated ClusterRole to the union of the roles that its selectors match. */
+import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { clusterRoles } from "#kube/kinds/resources.ts";
 import type { ClusterRole } from "#kube/kinds/resources.ts";
 import { on, patch } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { canonicalJson } from "../hash.ts";
-import { selects } from "../selector.ts";
 
 export const roleAggregationController: Controller = {
   name: "clusterrole-aggregation-controller",
@@ -23,7 +23,8 @@ export function* planRole(view: View, key: string): Plan {
     .list(clusterRoles)
     .filter(
       (each) =>
-        each.metadata.name !== key && selectors.some((selector) => selects(selector, each.metadata.labels)),
+        each.metadata.name !== key &&
+        selectors.some((selector) => matchesLabelSelector(selector, each.metadata.labels)),
     )
     .sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
   for (const rule of sources.flatMap((each) => each.rules ?? [])) rules.set(canonicalJson(rule), rule);

@@ -19,6 +19,7 @@ import type { Condition } from "../conditions.ts";
 import { keyOf, on, record, splitKey, updateStatus } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
+import { selectedBy } from "../selector.ts";
 import { serviceNameLabel } from "../services/slice-writes.ts";
 import { isFinalizerEnabled } from "./finalizer.ts";
 import { allocateNodeAddresses } from "./node-addresses.ts";
@@ -164,9 +165,7 @@ function serviceOf({ metadata }: EndpointSlice, view: View): Service | undefined
 
 function slicesOf(view: View, key: string): EndpointSlice[] {
   const { namespace, name } = splitKey(key);
-  return view
-    .list(endpointSlices, namespace)
-    .filter(({ metadata }) => metadata.labels?.[serviceNameLabel] === name);
+  return selectedBy(view, endpointSlices, namespace, { matchLabels: { [serviceNameLabel]: name } });
 }
 
 /** A Service port that is its own NodePort is no conflict, because both lead to the same endpoints. */

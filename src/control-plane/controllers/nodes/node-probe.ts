@@ -2,12 +2,12 @@
  * Probes a reachable host whose kubelet has stopped reporting, to find out what still runs on it. The leader connects
  * to the kubelet's port and to the pods. A pod counts as running if the result is inconclusive.
  */
+import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import { networkPolicies, services } from "#kube/kinds/resources.ts";
 import type { Node, Pod } from "#kube/kinds/resources.ts";
 import { probePorts } from "../controller.ts";
 import type { Plan, PortProbeResult, View } from "../controller.ts";
-import { selects } from "../selector.ts";
 
 /** A single round may fail because of packet loss. */
 const failureThreshold = 2;
@@ -73,7 +73,7 @@ function mayRun(view: View, { metadata }: Pod, result: PortProbeResult, mustList
   // A NetworkPolicy may have dropped the probe.
   return view
     .list(networkPolicies, metadata.namespace)
-    .some(({ spec }) => selects(spec.podSelector ?? {}, metadata.labels));
+    .some(({ spec }) => matchesLabelSelector(spec.podSelector ?? {}, metadata.labels));
 }
 
 /** A running pod must listen on the ports that Services and its probes use. A containerPort alone is only a hint. */

@@ -24,7 +24,7 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal, omitEmpty } from "../equality.ts";
 import { controllerOf } from "../owner.ts";
 import { isPodReady } from "../pod.ts";
-import { formatGoSelector, selects } from "../selector.ts";
+import { formatGoSelector, selectedBy, selecting } from "../selector.ts";
 import { cachedWorkloads, totalScale } from "./expected-pods.ts";
 import { clearStaleDisruption, isDisruptionTarget } from "./stale-disruption.ts";
 
@@ -40,7 +40,7 @@ export const disruptionController: Controller = {
   triggers: [
     on(podDisruptionBudgets, self),
     on(pods, (pod, view) => {
-      const keys = budgetsOf(view, pod).map(keyOf);
+      const keys = selecting(view, podDisruptionBudgets, pod).map(keyOf);
       return keys.length > 1 || isDisruptionTarget(pod) ? [...keys, podPrefix + keyOf(pod)] : keys;
     }),
     ...cachedWorkloads.map((resource) =>
@@ -58,17 +58,11 @@ export const disruptionController: Controller = {
       : planBudget(view, key, nowMs),
 };
 
-function budgetsOf(view: View, { metadata }: Pod): PodDisruptionBudget[] {
-  return view
-    .list(podDisruptionBudgets, metadata.namespace)
-    .filter(({ spec }) => selects(spec.selector, metadata.labels));
-}
-
 function* planPod(view: View, key: string, nowMs: number): Plan {
   const { namespace, name } = splitKey(key);
   const pod = view.get(pods, namespace, name);
   if (pod === undefined) return;
-  const [first, second] = budgetsOf(view, pod).map(({ metadata }) => metadata.name);
+  const [first, second] = selecting(view, podDisruptionBudgets, pod).map(({ metadata }) => metadata.name);
   if (second !== undefined) {
     const message = `Pod "${namespace}"/"${name}" matches multiple PodDisruptionBudgets.  Chose "${first}" arbitrarily.`;
     yield* record(pod, "Warning", "MultiplePodDisruptionBudgets", message);
@@ -80,9 +74,7 @@ function* planBudget(view: View, key: string, nowMs: number): Plan {
   const { namespace, name } = splitKey(key);
   const budget = view.get(podDisruptionBudgets, namespace, name);
   if (budget === undefined) return;
-  const members = view
-    .list(pods, namespace)
-    .filter(({ metadata }) => selects(budget.spec.selector, metadata.labels));
+  const members = selectedBy(view, pods, namespace, budget.spec.selector);
   if (members.length === 0) yield* record(budget, "Normal", "NoPods", "No matching pods found");
   let expectedPods: number;
   try {

@@ -2,13 +2,13 @@
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import type { EndpointAddress, EndpointPort, ServicePort } from "#kube/kinds/types/core-v1.d.ts";
-import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import { pods, services } from "#kube/kinds/resources.ts";
 import type { Pod, Service } from "#kube/kinds/resources.ts";
 import type { View } from "../controller.ts";
 import { keyOf } from "../controller.ts";
 import { omitEmpty } from "../equality.ts";
 import { isPodFinished } from "../pod.ts";
+import { selectedBy, selecting } from "../selector.ts";
 
 /**
  * The first change to a Service's pods is written immediately, and later changes are batched, because each write
@@ -27,10 +27,9 @@ export function isBackedByPods(service: Service): boolean {
   return service.spec.type !== "ExternalName" && hasSelector(service);
 }
 
-export function selectedPods(view: View, service: Service): Pod[] {
-  return view
-    .list(pods, service.metadata.namespace)
-    .filter((pod) => matchesSelectorMap(service.spec.selector, pod.metadata.labels));
+/** The Service must have a selector. */
+export function selectedPods(view: View, { metadata, spec }: Service): Pod[] {
+  return selectedBy(view, pods, metadata.namespace, { matchLabels: spec.selector! });
 }
 
 /** The controllers' work for a Service grows with the product of its ports and its addresses. */
@@ -49,10 +48,8 @@ export function servingPods(service: Service, selected: readonly Pod[]): Pod[] {
     .slice(0, podBudget(service));
 }
 
-export function* servicesOfPod(pod: Pod, view: View): Iterable<string> {
-  for (const service of view.list(services, pod.metadata.namespace)) {
-    if (matchesSelectorMap(service.spec.selector, pod.metadata.labels)) yield keyOf(service);
-  }
+export function servicesOfPod(pod: Pod, view: View): string[] {
+  return selecting(view, services, pod).map(keyOf);
 }
 
 export function isHeadless(service: Service): boolean {

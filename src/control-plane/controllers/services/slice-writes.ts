@@ -6,6 +6,7 @@ import type { Endpoint, EndpointPort } from "#kube/kinds/types/discovery-v1.d.ts
 import { create, ignoreNotFound, on, remove, splitKey, update } from "../controller.ts";
 import type { Plan, Trigger, View } from "../controller.ts";
 import { equal } from "../equality.ts";
+import { selectedBy } from "../selector.ts";
 import { canonicalJson } from "../hash.ts";
 
 export const serviceNameLabel = "kubernetes.io/service-name";
@@ -109,9 +110,9 @@ export function managedLabels(manager: string, serviceName: string): Record<stri
 /** Returns the manager's slices for a Service's key, except terminating ones. */
 export function managedSlices(view: View, manager: string, key: string): EndpointSlice[] {
   const { namespace, name } = splitKey(key);
-  return view
-    .list(endpointSlices, namespace)
-    .filter((slice) => serviceOf(slice, manager) === name && slice.metadata.deletionTimestamp === undefined);
+  return selectedBy(view, endpointSlices, namespace, { matchLabels: managedLabels(manager, name) }).filter(
+    ({ metadata }) => metadata.deletionTimestamp === undefined,
+  );
 }
 
 export function onManagedSlices(manager: string): Trigger {

@@ -112,7 +112,6 @@ function sourceOf(view: View, { spec }: VolumeAttachment): PersistentVolume | un
 
 function* nodesUsing(view: View, claim: { namespace?: string; name?: string } | undefined): Iterable<string> {
   if (claim?.name === undefined) return;
-  for (const pod of view.list(pods, claim.namespace))
-    if (pod.spec.nodeName !== undefined && [...claimsOfPod(pod)].includes(claim.name))
-      yield pod.spec.nodeName;
+  for (const { spec } of view.byIndex(pods, "claims", `${claim.namespace}/${claim.name}`))
+    if (spec.nodeName !== undefined) yield spec.nodeName;
 }

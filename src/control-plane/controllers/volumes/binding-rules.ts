@@ -2,6 +2,7 @@
  * Decides what becomes of a PVC or a PV. A binding is two pointers, the PV's `claimRef` and the PVC's `volumeName`, which
  * users, provisioners and the scheduler may also set. Every combination of the two therefore has a verdict.
  */
+import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { commandToProvide } from "#kube/contracts/compatibility-classes.ts";
 import { defaultStorageClass, specifiesStorageClass, storageClassOf } from "#kube/kinds/default-class.ts";
 import { compareQuantities } from "#kube/kinds/quantity.ts";
@@ -10,7 +11,6 @@ import type { PersistentVolume, PersistentVolumeClaim } from "#kube/kinds/resour
 import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import type { View } from "../controller.ts";
 import { claimsOfPod, isPodFinished } from "../pod.ts";
-import { selects } from "../selector.ts";
 import { provisionedBy } from "./volume-reclaim.ts";
 
 export const bindCompleted = "pv.kubernetes.io/bind-completed";
@@ -105,7 +105,9 @@ function bestVolume(
 ): PersistentVolume | undefined {
   const { selector = {} } = claim.spec;
   const isFree = ({ metadata, spec, status }: PersistentVolume): boolean =>
-    spec.claimRef === undefined && status.phase === "Available" && selects(selector, metadata.labels);
+    spec.claimRef === undefined &&
+    status.phase === "Available" &&
+    matchesLabelSelector(selector, metadata.labels);
   const modes = ({ spec }: PersistentVolume): number => new Set(spec.accessModes).size;
   const compare = (a: PersistentVolume, b: PersistentVolume): number =>
     modes(a) - modes(b) ||

@@ -1,4 +1,5 @@
 /** Runs a DaemonSet's pod on each node that wants one. This file takes the steps of daemon-set-steps.ts, and reports them. */
+import { isEmptySelector } from "#kube/kinds/label-selector.ts";
 import { nextBackoffMs } from "#lib/base/backoff.ts";
 import { controllerRevisions, daemonSets, nodes, pods } from "#kube/kinds/resources.ts";
 import type { DaemonSet, Node, Pod } from "#kube/kinds/resources.ts";
@@ -17,7 +18,6 @@ import {
   selectsObject,
 } from "../owner.ts";
 import { isPodReady, nextAvailableInMs } from "../pod.ts";
-import { isEmptySelector } from "../selector.ts";
 import { hashOf, pruneHistory, tidyHistory } from "./daemon-set-history.ts";
 import { fitsOf, isUpToDate, newPod, occupiesNode, sitesOf } from "./daemon-set-nodes.ts";
 import { isAvailable, placementSteps, updateSteps } from "./daemon-set-steps.ts";
@@ -35,7 +35,7 @@ export function daemonSetController(): Controller {
     name: "daemonset-controller",
     triggers: [
       on(daemonSets, self),
-      on(pods, ownersOfPod(daemonSets, selectsObject)),
+      on(pods, ownersOfPod(daemonSets)),
       on(controllerRevisions, (revision) => controllerKeys(daemonSets, revision)),
       on(nodes, setsAffectedBy, mayChangeFit),
     ],

@@ -2,6 +2,7 @@
  * Moves a Deployment's replicas to the ReplicaSet of its template, one step per plan. This file makes the requests.
  * The decisions are in deployment-sets.ts, deployment-steps.ts and deployment-status.ts.
  */
+import { isEmptySelector } from "#kube/kinds/label-selector.ts";
 import { errorMessage, hasReason } from "#lib/base/errors.ts";
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { deployments, pods, replicaSets } from "#kube/kinds/resources.ts";
@@ -33,7 +34,6 @@ import {
   selectsObject,
 } from "../owner.ts";
 import { isPodFinished } from "../pod.ts";
-import { isEmptySelector } from "../selector.ts";
 import {
   annotationKeys,
   annotationsOf,
@@ -67,7 +67,7 @@ export const deploymentController: Controller = {
   name: "deployment-controller",
   triggers: [
     on(deployments, self),
-    on(replicaSets, ownersOfPod(deployments, selectsObject)),
+    on(replicaSets, ownersOfPod(deployments)),
     on(pods, recreatingOwnerKeys, (pod) => pod === undefined),
   ],
   writes: [deployments, replicaSets],

@@ -43,7 +43,7 @@ const orphanPrefix = "pod ";
 export function jobController(): Controller {
   /** The failure streak of each unfinished Job, by key. */
   const streaks = new Map<string, Streak>();
-  const jobsOfPod = ownersOfPod(jobs, selectsObject);
+  const jobsOfPod = ownersOfPod(jobs);
   const hasJustFailed = (pod?: Pod, old?: Pod): boolean =>
     pod?.status.phase === "Failed" && old?.status.phase !== "Failed";
   return {

@@ -45,7 +45,7 @@ export function replicaController<T extends Owner>(
 ): Controller {
   return {
     name,
-    triggers: [on(resource, self), on(pods, ownersOfPod(resource, isSelected))],
+    triggers: [on(resource, self), on(pods, ownersOfPod(resource))],
     writes: [pods, resource],
     concurrency: 5,
     cooldownMs: 20,

@@ -1,4 +1,5 @@
 /** Runs a StatefulSet's pods under stable names. This file takes the steps of stateful-set-steps.ts, and reports them. */
+import { isEmptySelector } from "#kube/kinds/label-selector.ts";
 import { errorMessage, hasReason } from "#lib/base/errors.ts";
 import type { Unsaved } from "#kube/kinds/object.ts";
 import { controllerRevisions, persistentVolumeClaims, pods, statefulSets } from "#kube/kinds/resources.ts";
@@ -28,7 +29,6 @@ import {
   selectsObject,
 } from "../owner.ts";
 import { isPodAvailable, isPodReady, nextAvailableInMs } from "../pod.ts";
-import { isEmptySelector } from "../selector.ts";
 import { podFromTemplate } from "./pod-control.ts";
 import { revisionLabel, syncHistory, templateOf, truncateHistory } from "./revision-history.ts";
 import { applyRetention, claimName, createClaims, hasDoomedClaim, podName } from "./stateful-set-claims.ts";
@@ -47,7 +47,7 @@ export const statefulSetController: Controller = {
   name: "statefulset-controller",
   triggers: [
     on(statefulSets, self),
-    on(pods, ownersOfPod(statefulSets, selectsObject)),
+    on(pods, ownersOfPod(statefulSets)),
     on(controllerRevisions, (revision) => controllerKeys(statefulSets, revision)),
     on(persistentVolumeClaims, setsOfClaim, isRemovedOrReowned),
   ],
