@@ -7,7 +7,8 @@
  */
 import { errorMessage } from "#lib/base/errors.ts";
 import { resolveIntOrPercent } from "#kube/kinds/int-or-string.ts";
-import { podDisruptionBudgets, pods } from "#kube/kinds/resources.ts";
+import type { Identified } from "#kube/kinds/object.ts";
+import { podDisruptionBudgets, pods, replicaSets } from "#kube/kinds/resources.ts";
 import type { Pod, PodDisruptionBudget } from "#kube/kinds/resources.ts";
 import { setCondition } from "../conditions.ts";
 import {
@@ -22,7 +23,7 @@ import {
 } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { equal, omitEmpty } from "../equality.ts";
-import { controllerOf } from "../owner.ts";
+import { controlledBy, controllerOf } from "../owner.ts";
 import { isPodReady } from "../pod.ts";
 import { formatGoSelector, selectedBy, selecting } from "../selector.ts";
 import { cachedWorkloads, totalScale } from "./expected-pods.ts";
@@ -46,7 +47,7 @@ export const disruptionController: Controller = {
     ...cachedWorkloads.map((resource) =>
       on(
         resource,
-        ({ metadata }, view) => view.list(podDisruptionBudgets, metadata.namespace).map(keyOf),
+        budgetsOfWorkload,
         (workload, old) => isAddOrDelete(workload, old) || workload?.spec.replicas !== old?.spec.replicas,
       ),
     ),
@@ -57,6 +58,12 @@ export const disruptionController: Controller = {
       ? planPod(view, key.slice(podPrefix.length), nowMs)
       : planBudget(view, key, nowMs),
 };
+
+function* budgetsOfWorkload(workload: Identified, view: View): Iterable<string> {
+  for (const owner of [workload, ...controlledBy(view, replicaSets, workload)])
+    for (const pod of controlledBy(view, pods, owner))
+      yield* selecting(view, podDisruptionBudgets, pod).map(keyOf);
+}
 
 function* planPod(view: View, key: string, nowMs: number): Plan {
   const { namespace, name } = splitKey(key);

@@ -12,7 +12,7 @@ import { on, self } from "../controller.ts";
 import type { Trigger, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { isNodeReady } from "../nodes/node-conditions.ts";
-import { claimsOfPod, isPodFinished } from "../pod.ts";
+import { isPodFinished } from "../pod.ts";
 import { hasStopped, mayNeedAttachment } from "./desired-attachments.ts";
 
 export const managedAnnotation = "volumes.kubernetes.io/controller-managed-attach-detach";
