@@ -1,11 +1,12 @@
 /**
- * Writes events one at a time. Like client-go, it retries while the API server is unreachable and drops an event
- * that the server rejects. An event that awaits its retry does not delay others.
+ * Writes events in order, and several at once only to catch up with a burst. Like client-go, it retries while the API
+ * server is unreachable and drops an event that the server rejects. An event that awaits its retry does not delay others.
  */
 import { errorMessage, isTransient } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 
 const maxPending = 1000;
+const queuedPerWrite = 16;
 const maxAttempts = 12;
 const firstRetryMs = 1000;
 const laterRetryMs = 10_000;
@@ -15,6 +16,7 @@ export class EventSender<Event extends { name: string }> {
   readonly #write: (event: Event) => Promise<void>;
   /** Events that are queued or waiting for a retry. */
   readonly #pending = new Set<Event>();
+  readonly #queue: { event: Event; attempt: number }[] = [];
   #sending: Promise<void> = Promise.resolve();
 
   /** `write` must store the event's current state, because repeated sends of a pending event are merged. */
@@ -39,7 +41,15 @@ export class EventSender<Event extends { name: string }> {
   }
 
   #enqueue(event: Event, attempt: number): void {
-    this.#sending = this.#sending.then(() => this.#attempt(event, attempt));
+    this.#queue.push({ event, attempt });
+    if (this.#queue.length === 1) this.#sending = this.#sending.then(() => this.#drain());
+  }
+
+  async #drain(): Promise<void> {
+    while (this.#queue.length > 0) {
+      const batch = this.#queue.splice(0, Math.ceil(this.#queue.length / queuedPerWrite));
+      await Promise.all(batch.map(({ event, attempt }) => this.#attempt(event, attempt)));
+    }
   }
 
   async #attempt(event: Event, attempt: number): Promise<void> {
