@@ -163,6 +163,11 @@ export interface Controller {
    * may change together. Default 0.
    */
   cooldownMs?: number;
+  /**
+   * Stretches the cooldown to at most a second while writes are slow. A busy server otherwise spreads a burst over more
+   * cooldowns, and gets even more writes.
+   */
+  batchesUnderLoad?: true;
   /** The retry delay after a failed plan, which doubles with each failure. Defaults to the work queue's backoff. */
   backoff?: { backoffFirstMs: number; backoffLimitMs: number };
   /** `nowMs` is wall time, for timestamps. `monotonicMs` never jumps, but is only meaningful within this process. */

@@ -4,6 +4,8 @@ import { assert as assertInvariant } from "#lib/base/assert.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Controller, Plan } from "#control-plane/controllers/controller.ts";
+import { pods } from "#kube/kinds/resources.ts";
+import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { ControlLoop, yieldToEventLoop } from "./control-loop.ts";
 import type { Executor } from "./executor.ts";
 import type { SharedView } from "./shared-view.ts";
@@ -98,4 +100,32 @@ test("a failed assertion ends only that plan, which is logged and retried while 
   loop.stop();
   assert.deepEqual(executed, ["healthy"]);
   assert.match(errors[1]!, /"key":"broken","failures":2,"error":"the invariant"/);
+});
+
+test("a burst causes no more writes on a slow server than on a fast one", async () => {
+  /** 50 changes arrive at the rate at which the server writes. */
+  async function countWrites(writeMs: number): Promise<number> {
+    const clock = new SimulatedClock();
+    let writes = 0;
+    const controller: Controller = {
+      name: "test",
+      triggers: [],
+      writes: [],
+      cooldownMs: 20,
+      batchesUnderLoad: true,
+      *plan(): Plan {
+        writes++;
+        yield { type: "update", resource: pods, object: { metadata: {} } };
+      },
+    };
+    const executor = { execute: () => clock.sleep(writeMs) } as unknown as Executor;
+    const logger = { debug() {}, info() {}, warn() {}, error() {} };
+    const loop = new ControlLoop({ controller, view: {} as SharedView, executor, clock, logger });
+    loop.start();
+    for (let change = 0; change < 50; change++) clock.setTimer(change * writeMs, () => loop.add("key"));
+    await clock.runUntil(10_000, () => writes);
+    loop.stop();
+    return writes;
+  }
+  assert.deepEqual([await countWrites(1), await countWrites(40)], [4, 4]);
 });

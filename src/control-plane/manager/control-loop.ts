@@ -35,9 +35,13 @@ interface Attempt {
   lane: Lane;
   hasStalled: boolean;
   isWorkerReplaced: boolean;
+  /** Tells how busy the API server is. One slow webhook does not affect it. */
+  fastestWriteMs: number | undefined;
 }
 
-const timeSliceMs = 5;
+export const timeSliceMs = 5;
+const writesPerCooldown = 20;
+const cooldownMaxMs = 1000;
 const stallAfterMs = 1000;
 const maxReplacedWorkers = 64;
 
@@ -113,7 +117,7 @@ export class ControlLoop {
     for (;;) {
       const key = await this.#queue.take(lane);
       if (key === undefined) return;
-      const attempt = { key, lane, hasStalled: false, isWorkerReplaced: false };
+      const attempt = { key, lane, hasStalled: false, isWorkerReplaced: false, fastestWriteMs: undefined };
       const seconds = stopwatch(this.#options.clock);
       try {
         await this.#run(attempt);
@@ -127,7 +131,7 @@ export class ControlLoop {
           this.#meter?.retried();
         }
       } finally {
-        this.#queue.done(key);
+        this.#queue.done(key, this.#cooldownMs(attempt));
         this.#meter?.worked(seconds());
       }
       if (attempt.isWorkerReplaced) {
@@ -137,6 +141,12 @@ export class ControlLoop {
       // In-process requests complete without yielding to the event loop, so yield explicitly.
       await yieldToEventLoop();
     }
+  }
+
+  #cooldownMs({ fastestWriteMs = 0 }: Attempt): number {
+    const { cooldownMs = 0, batchesUnderLoad } = this.#options.controller;
+    if (!batchesUnderLoad) return cooldownMs;
+    return Math.max(cooldownMs, Math.min(fastestWriteMs * writesPerCooldown, cooldownMaxMs));
   }
 
   async #run(attempt: Attempt): Promise<void> {
@@ -168,12 +178,15 @@ export class ControlLoop {
   async #execute(action: Action, attempt: Attempt): Promise<unknown> {
     const { controller, executor, clock } = this.#options;
     const timer = clock.setTimer(stallAfterMs, () => this.#onStall(attempt));
+    const startMs = clock.monotonicMs();
     try {
       return await executor.execute(action, controller, (delayMs, isRetry) =>
         this.#queue.addAfter(attempt.key, delayMs, isRetry || attempt.hasStalled ? "retry" : "timed"),
       );
     } finally {
       timer.cancel();
+      if (action.type === "create" || action.type === "update")
+        attempt.fastestWriteMs = Math.min(attempt.fastestWriteMs ?? Infinity, clock.monotonicMs() - startMs);
     }
   }
 

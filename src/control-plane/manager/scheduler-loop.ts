@@ -14,7 +14,7 @@ import { errorMessage, hasReason, toError } from "#lib/base/errors.ts";
 import { stopwatch } from "#lib/base/metrics.ts";
 import type { Metrics } from "#lib/base/metrics.ts";
 import type { Random } from "#lib/base/ports.ts";
-import { yieldToEventLoop } from "./control-loop.ts";
+import { timeSliceMs, yieldToEventLoop } from "./control-loop.ts";
 import { DeviceBinder } from "./device-binder.ts";
 import { schedulerMeter } from "./meters.ts";
 import type { SchedulerMeter } from "./meters.ts";
@@ -73,11 +73,16 @@ export class SchedulerLoop {
     this.#binder.wake();
   }
 
+  /** The bindings of one time slice share a flush of the datastore. */
   async #run(): Promise<void> {
+    const { clock } = this.#options;
+    let sliceStartMs = clock.monotonicMs();
     for (let uid = await this.#queue.take(); uid !== undefined; uid = await this.#queue.take()) {
       const pod = this.#pods.get(uid);
       if (pod !== undefined) this.#attempt(pod).catch((error: unknown) => this.#onInternalError(pod, error));
+      if (clock.monotonicMs() - sliceStartMs < timeSliceMs) continue;
       await yieldToEventLoop();
+      sliceStartMs = clock.monotonicMs();
     }
   }
 

@@ -159,14 +159,14 @@ export class WorkQueue {
     return key;
   }
 
-  done(key: string): void {
+  done(key: string, cooldownMs = this.#cooldownMs): void {
     const processing = this.#processing.get(key);
     if (processing === undefined) return;
     const release = (): void => {
       this.#processing.delete(key);
       if (processing.requeueLane !== undefined) this.add(key, processing.requeueLane);
     };
-    if (this.#cooldownMs > 0) processing.cooldownTimer = this.#clock.setTimer(this.#cooldownMs, release);
+    if (cooldownMs > 0) processing.cooldownTimer = this.#clock.setTimer(cooldownMs, release);
     else release();
   }
 

@@ -66,6 +66,7 @@ export function endpointSliceController(): Controller {
     writes: [endpointSlices],
     concurrency: 5,
     cooldownMs: endpointsCooldownMs,
+    batchesUnderLoad: true,
     plan: (view, key) => planService(view, key, memory),
   };
 }

@@ -45,6 +45,7 @@ export function endpointsController(): Controller {
     writes: [endpoints],
     concurrency: 5,
     cooldownMs: endpointsCooldownMs,
+    batchesUnderLoad: true,
     plan: (view, key) => (key === leftoversKey ? deleteLeftovers(view) : planService(view, key, clock)),
   };
 }

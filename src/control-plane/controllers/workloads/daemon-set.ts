@@ -42,6 +42,7 @@ export function daemonSetController(): Controller {
     writes: [daemonSets, pods, controllerRevisions],
     concurrency: 2,
     cooldownMs: 20,
+    batchesUnderLoad: true,
     *plan(view, key, nowMs, monotonicMs) {
       failures.expire(monotonicMs);
       const { namespace, name } = splitKey(key);

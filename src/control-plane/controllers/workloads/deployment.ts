@@ -73,6 +73,7 @@ export const deploymentController: Controller = {
   writes: [deployments, replicaSets],
   concurrency: 5,
   cooldownMs: 20,
+  batchesUnderLoad: true,
   *plan(view, key, nowMs) {
     const { namespace, name } = splitKey(key);
     const deployment = view.get(deployments, namespace, name);

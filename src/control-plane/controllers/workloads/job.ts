@@ -59,6 +59,7 @@ export function jobController(): Controller {
     writes: [jobs, pods],
     concurrency: 5,
     cooldownMs: 20,
+    batchesUnderLoad: true,
     backoff: { backoffFirstMs: 1000, backoffLimitMs: 60_000 },
     plan: (view, key, nowMs) =>
       key.startsWith(orphanPrefix)

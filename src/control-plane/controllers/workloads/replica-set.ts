@@ -49,6 +49,7 @@ export function replicaController<T extends Owner>(
     writes: [pods, resource],
     concurrency: 5,
     cooldownMs: 20,
+    batchesUnderLoad: true,
     *plan(view, key, nowMs) {
       const { namespace, name: ownerName } = splitKey(key);
       const owner = view.get(resource, namespace, ownerName);
