@@ -57,6 +57,7 @@ export const resourceQuotaController: Controller = {
   writes: [resourceQuotas],
   allResources: { keys: quotasOf },
   cooldownMs: 200,
+  batchesUnderLoad: true,
   plan: planQuota,
 };
 

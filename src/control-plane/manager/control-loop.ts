@@ -37,11 +37,12 @@ interface Attempt {
   isWorkerReplaced: boolean;
   /** Tells how busy the API server is. One slow webhook does not affect it. */
   fastestWriteMs: number | undefined;
+  listMs: number;
 }
 
 export const timeSliceMs = 5;
-const writesPerCooldown = 20;
-const cooldownMaxMs = 1000;
+/** See `Controller.batchesUnderLoad`. */
+const stretch = { factor: 20, afterWriteMaxMs: 1000, afterListMaxMs: 10_000 };
 const stallAfterMs = 1000;
 const maxReplacedWorkers = 64;
 
@@ -117,7 +118,14 @@ export class ControlLoop {
     for (;;) {
       const key = await this.#queue.take(lane);
       if (key === undefined) return;
-      const attempt = { key, lane, hasStalled: false, isWorkerReplaced: false, fastestWriteMs: undefined };
+      const attempt = {
+        key,
+        lane,
+        hasStalled: false,
+        isWorkerReplaced: false,
+        fastestWriteMs: undefined,
+        listMs: 0,
+      };
       const seconds = stopwatch(this.#options.clock);
       try {
         await this.#run(attempt);
@@ -143,10 +151,14 @@ export class ControlLoop {
     }
   }
 
-  #cooldownMs({ fastestWriteMs = 0 }: Attempt): number {
+  #cooldownMs({ fastestWriteMs = 0, listMs }: Attempt): number {
     const { cooldownMs = 0, batchesUnderLoad } = this.#options.controller;
     if (!batchesUnderLoad) return cooldownMs;
-    return Math.max(cooldownMs, Math.min(fastestWriteMs * writesPerCooldown, cooldownMaxMs));
+    return Math.max(
+      cooldownMs,
+      Math.min(fastestWriteMs * stretch.factor, stretch.afterWriteMaxMs),
+      Math.min(listMs * stretch.factor, stretch.afterListMaxMs),
+    );
   }
 
   async #run(attempt: Attempt): Promise<void> {
@@ -185,8 +197,10 @@ export class ControlLoop {
       );
     } finally {
       timer.cancel();
+      const elapsedMs = clock.monotonicMs() - startMs;
+      if (action.type === "list") attempt.listMs += elapsedMs;
       if (action.type === "create" || action.type === "update")
-        attempt.fastestWriteMs = Math.min(attempt.fastestWriteMs ?? Infinity, clock.monotonicMs() - startMs);
+        attempt.fastestWriteMs = Math.min(attempt.fastestWriteMs ?? Infinity, elapsedMs);
     }
   }
 

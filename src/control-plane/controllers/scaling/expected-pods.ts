@@ -1,5 +1,5 @@
 /** Counts the pods that should exist, from the scale of the controllers of those that do. */
-import type { KubeObject, OwnerReference, Resource } from "#kube/kinds/object.ts";
+import type { Identified, KubeObject, OwnerReference, Resource } from "#kube/kinds/object.ts";
 import { deployments, replicaSets, replicationControllers, statefulSets } from "#kube/kinds/resources.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import { discover, ignoreNotFound, requeueAfter } from "../controller.ts";
@@ -7,7 +7,7 @@ import type { Discovery, Plan, View } from "../controller.ts";
 import { controllerOf } from "../owner.ts";
 import { qualifiedName, readScale, resourceOf } from "./scale-subresource.ts";
 
-type Workload = KubeObject & { spec: { replicas?: number } };
+type Workload = Identified & { spec: { replicas?: number } };
 
 /** The kinds whose scale is in the view. */
 export const cachedWorkloads: readonly Resource<Workload>[] = [
