@@ -27,8 +27,8 @@ export interface View {
 export type Action =
   | { type: "get"; resource: Resource; namespace: string | undefined; name: string; subresource?: string }
   | { type: "list"; resource: Resource; namespace: string | undefined; labelSelector?: string }
-  /** Reads one page of a resource in all namespaces, and returns a `NamesPage`. */
-  | { type: "listNames"; resource: Resource; limit: number; continue: string }
+  /** Reads one page of a resource in all namespaces, and returns a `Page`. */
+  | ({ type: "listPage"; resource: Resource } & PageRequest)
   /** Reads a raw API path, and returns the response body. */
   | { type: "getPath"; path: string; query: Readonly<Record<string, string>> }
   | { type: "create"; resource: Resource; object: KubeObject }
@@ -77,8 +77,15 @@ export type Action =
   | { type: "event"; object: KubeObject; eventType: "Normal" | "Warning"; reason: string; message: string }
   | { type: "requeueAfter"; delayMs: number; isRetry?: true };
 
-export interface NamesPage {
-  objects: { namespace: string | undefined; name: string }[];
+export interface PageRequest {
+  limit: number;
+  /** Omitted or empty for the first page. */
+  continue?: string;
+  isMetadataOnly?: true;
+}
+
+export interface Page {
+  items: KubeObject[];
   resourceVersion: string;
   /** The token of the next page, if there is one. */
   next: string | undefined;
@@ -164,8 +171,8 @@ export interface Controller {
    */
   cooldownMs?: number;
   /**
-   * Stretches the cooldown to at most a second while writes are slow. A busy server otherwise spreads a burst over more
-   * cooldowns, and gets even more writes.
+   * Stretches the cooldown while requests are slow: to at most one second after a write, and ten after a list. A busy
+   * server otherwise spreads a burst over more cooldowns, and gets even more requests.
    */
   batchesUnderLoad?: true;
   /** The retry delay after a failed plan, which doubles with each failure. Defaults to the work queue's backoff. */
@@ -253,9 +260,8 @@ export function* list<T extends KubeObject>(
   }) as T[];
 }
 
-/** The token of the first page is empty. */
-export function* listNames(resource: Resource, limit: number, token: string): Plan<NamesPage> {
-  return (yield { type: "listNames", resource, limit, continue: token }) as NamesPage;
+export function* listPage(resource: Resource, request: PageRequest): Plan<Page> {
+  return (yield { type: "listPage", resource, ...request }) as Page;
 }
 
 export function* create<T extends KubeObject>(resource: Resource<T>, object: Unsaved<T>): Plan<T> {

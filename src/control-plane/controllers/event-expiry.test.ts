@@ -24,14 +24,13 @@ test("deletes events an hour after their last write, and requeues for the next e
   ]);
 });
 
-test("deletes in batches, and does not list again for an hour if no events are left", () => {
+test("reads each event once, however many have expired", () => {
   const world = new World();
   const creationTimestamp = new Date(world.nowMs - 90 * minuteMs).toISOString();
-  for (let index = 0; index < 51; index++)
+  for (let index = 0; index < 1200; index++)
     world.put(events, { metadata: { name: `e${index}`, namespace: "default", creationTimestamp } });
-  assert.equal(world.run(eventExpiryController, "events", 1).at(-1), "requeue after 2000 ms");
-  assert.deepEqual(world.run(eventExpiryController, "events", 1), [
-    "delete Event e50",
-    `requeue after ${65 * minuteMs} ms`,
-  ]);
+  let pages = 0;
+  world.reject = ({ type }) => void (pages += Number(type === "listPage"));
+  assert.equal(world.run(eventExpiryController, "events", 1).at(-1), `requeue after ${65 * minuteMs} ms`);
+  assert.deepEqual([world.list(events).length, pages], [0, 3]);
 });

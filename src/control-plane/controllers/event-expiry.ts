@@ -5,15 +5,14 @@
 import { StatusError } from "#lib/base/errors.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { events, namespaces } from "#kube/kinds/resources.ts";
-import { list, on, remove, requeueAfter } from "./controller.ts";
-import type { Controller, Plan, View } from "./controller.ts";
-import { forEachIndependently } from "./independently.ts";
+import { listPage, on, remove, requeueAfter } from "./controller.ts";
+import type { Controller, Page, Plan, View } from "./controller.ts";
+import { collectErrors } from "./independently.ts";
 
 /** The default of kube-apiserver's --event-ttl. */
 const ttlMs = 3600_000;
-/** Events are deleted in batches, with a delay in between, so that other writers are not starved. */
-const batchSize = 50;
-const batchDelayMs = 2000;
+/** A page bounds the memory. Its events are deleted one at a time, so other writers are not starved. */
+const pageSize = 500;
 /** Expired events may remain this much longer, so that each expensive list finds several to delete. */
 const slackMs = 300_000;
 const key = "events";
@@ -29,19 +28,28 @@ export const eventExpiryController: Controller = {
     ),
   ],
   writes: [events],
+  // Each retry reads all events again.
+  backoff: { backoffFirstMs: 2000, backoffLimitMs: slackMs },
   plan: planExpiry,
 };
 
 export function* planExpiry(_view: View, _key: string, nowMs: number): Plan {
   let nextMs = nowMs + ttlMs;
-  const expired: KubeObject[] = [];
-  for (const event of yield* list(events, undefined)) {
-    const expiresMs = lastWrittenMs(event) + ttlMs;
-    if (expiresMs > nowMs) nextMs = Math.min(nextMs, expiresMs);
-    else expired.push(event);
+  let failure: unknown;
+  for (let token: string | undefined = ""; token !== undefined;) {
+    const { items, next }: Page = yield* listPage(events, { limit: pageSize, continue: token });
+    const expired: KubeObject[] = [];
+    for (const event of items) {
+      const expiresMs = lastWrittenMs(event) + ttlMs;
+      if (expiresMs > nowMs) nextMs = Math.min(nextMs, expiresMs);
+      else expired.push(event);
+    }
+    const [error] = yield* collectErrors(expired, deleteIfUnchanged);
+    failure ??= error;
+    token = next;
   }
-  yield* forEachIndependently(expired.slice(0, batchSize), deleteIfUnchanged);
-  yield* requeueAfter(expired.length > batchSize ? batchDelayMs : nextMs - nowMs + slackMs);
+  if (failure !== undefined) throw failure;
+  yield* requeueAfter(nextMs - nowMs + slackMs);
 }
 
 function* deleteIfUnchanged(event: KubeObject): Plan {

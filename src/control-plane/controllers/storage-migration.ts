@@ -16,8 +16,8 @@ import type {
 import { parseTimeMs } from "#kube/kinds/time.ts";
 import { findCondition, setCondition } from "./conditions.ts";
 import type { Condition } from "./conditions.ts";
-import { discover, find, listNames, on, requeueAfter, retryAfter, updateStatus } from "./controller.ts";
-import type { Controller, DiscoveredResource, NamesPage, Plan, View } from "./controller.ts";
+import { discover, find, listPage, on, requeueAfter, retryAfter, updateStatus } from "./controller.ts";
+import type { Controller, DiscoveredResource, Plan, View } from "./controller.ts";
 import { equal } from "./equality.ts";
 
 const controllerName = "storage-version-migrator-controller";
@@ -35,7 +35,7 @@ const crdCondition = "StorageMigrating";
 interface Pass {
   uid: string;
   /** The objects of the current page that are not done yet. */
-  pending: NamesPage["objects"];
+  pending: { namespace: string | undefined; name: string }[];
   /** The token of the next page: empty before the first page, and undefined after the last. */
   next: string | undefined;
   done: number;
@@ -100,7 +100,7 @@ function* advance(view: View, migration: Migration, pass: Pass, nowMs: number): 
       failed(`resource "${described}" does not support discovery operations: [${requiredVerbs.join(" ")}]`),
     );
   if (!hasCheckpoint) {
-    const { resourceVersion } = yield* listNames(target, 1, "");
+    const { resourceVersion } = yield* listPage(target, { limit: 1, isMetadataOnly: true });
     const problem = `is not valid: resource version is not well formed: ${resourceVersion}`;
     if (!/^[1-9]\d*$/.test(resourceVersion))
       return yield* report(failed(`latest resourceVersion for ${described} ${problem}`));
@@ -159,8 +159,10 @@ function* findTarget({ spec: { resource } }: Migration): Plan<DiscoveredResource
 
 function* readPage(target: DiscoveredResource, pass: Pass): Plan {
   try {
-    const { objects, next, remaining } = yield* listNames(target, pageSize, pass.next ?? "");
-    Object.assign(pass, { pending: objects, next, total: pass.done + objects.length + remaining });
+    const request = { limit: pageSize, continue: pass.next ?? "", isMetadataOnly: true } as const;
+    const { items, next, remaining } = yield* listPage(target, request);
+    const pending = items.map(({ metadata: { namespace, name = "" } }) => ({ namespace, name }));
+    Object.assign(pass, { pending, next, total: pass.done + items.length + remaining });
   } catch (error) {
     // The list's revision was compacted. The next pass is faster, because the objects that are done need no write.
     if (hasReason(error, "Expired")) Object.assign(pass, { next: "", done: 0 });

@@ -145,6 +145,15 @@ export class World implements View {
         return this.get(action.resource, action.namespace, action.name) ?? notFound(action);
       case "list":
         return this.#select(action);
+      case "listPage": {
+        // Scenarios script these pages, to test compaction and progress.
+        if (action.isMetadataOnly) return this.respond(action);
+        const keys = [...this.#all(action.resource).keys()]
+          .filter((key) => key > (action.continue ?? ""))
+          .sort();
+        const items = keys.slice(0, action.limit).map((key) => this.#all(action.resource).get(key));
+        return { items, next: keys.length > action.limit ? keys[action.limit - 1] : undefined };
+      }
       case "create":
         // Reviews return a result and are not stored.
         return isWrite(action) ? this.#store(action.resource, action.object) : this.respond(action);
@@ -246,6 +255,7 @@ function describeBriefly(
   switch (action.type) {
     case "get":
     case "list":
+    case "listPage":
       return [];
     case "create":
       return [

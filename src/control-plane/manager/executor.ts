@@ -7,7 +7,7 @@ import { createEventRecorder, targetOf } from "#kube/client/event-recorder.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { queryString, resourcePath } from "#kube/client/paths.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import type { Action, Controller, Discovery, NamesPage } from "#control-plane/controllers/controller.ts";
+import type { Action, Controller, Discovery, Page } from "#control-plane/controllers/controller.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ExpressionWarning } from "#kube/kinds/types/admissionregistration-v1.d.ts";
@@ -69,8 +69,8 @@ export class Executor {
         });
         return response.items;
       }
-      case "listNames":
-        return await this.#listNames(action);
+      case "listPage":
+        return await this.#listPage(action);
       case "create":
         return this.#applyToView(action, await client.create(action.resource, action.object, write));
       case "update":
@@ -134,13 +134,16 @@ export class Executor {
     }
   }
 
-  async #listNames({ resource, limit, continue: token }: Action & { type: "listNames" }): Promise<NamesPage> {
+  async #listPage(action: Action & { type: "listPage" }): Promise<Page> {
+    const { resource, limit, continue: token = "", isMetadataOnly } = action;
     const { metadata, items } = (await this.#options.client.getPath(resourcePath(resource, undefined), {
       query: queryString({ limit: String(limit), ...(token === "" ? {} : { continue: token }) }),
-      accept: "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json",
+      ...(isMetadataOnly && {
+        accept: "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json",
+      }),
     })) as { metadata: ListMeta; items: KubeObject[] | null };
     return {
-      objects: (items ?? []).map(({ metadata: { namespace, name = "" } }) => ({ namespace, name })),
+      items: items ?? [],
       resourceVersion: metadata.resourceVersion ?? "",
       next: metadata.continue || undefined,
       remaining: Number(metadata.remainingItemCount ?? 0),
