@@ -5,6 +5,7 @@
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
+import { roundMs } from "#network/liveness/detector.ts";
 import { dropRefusals } from "#network/nftables/drop-refusals.ts";
 import { baseChain, emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Chain, Ruleset } from "#network/nftables/ruleset.ts";
@@ -21,8 +22,8 @@ export const serverPort = 253;
  */
 export const leases = {
   starting: { bytes: 1, servingMs: undefined, listeningMs: 10_000, renewMs: 2_000 },
-  /** Other nodes can take over. */
-  shared: { bytes: 2, servingMs: 800, listeningMs: 10_000, renewMs: 400 },
+  /** Other nodes can take over. The heartbeat wakes the process together with the pings to them. */
+  shared: { bytes: 2, servingMs: 900, listeningMs: 10_000, renewMs: roundMs },
   sole: { bytes: 3, servingMs: 15_000, listeningMs: 15_000, renewMs: 2_000 },
   /** The kernel rounds a shorter timeout down to zero, which means no timeout. */
   released: { bytes: 4, servingMs: 10, listeningMs: 2_000 },

@@ -7,6 +7,7 @@ import { networkInterfaces } from "node:os";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
+import { withSharedTimers } from "#lib/async/shared-timers.ts";
 import { sleep, waitUntil } from "#lib/async/wait.ts";
 import { errorMessage, hasCode } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
@@ -41,6 +42,7 @@ export class DnsFrontend implements Component {
   onResult: (problem: string | undefined) => void = () => {};
   readonly #reconciler: Reconciler;
   readonly #applier: RulesetApplier;
+  readonly #heartbeatClock: Clock;
   readonly #listeners = new Map<string, Listener>();
   readonly #waiting: ((server: MessageHandler | undefined) => void)[] = [];
   #server: MessageHandler | undefined;
@@ -57,6 +59,7 @@ export class DnsFrontend implements Component {
   constructor(options: FrontendOptions) {
     const { clock, logger } = options;
     this.options = options;
+    this.#heartbeatClock = withSharedTimers(clock);
     this.#gatewayIP = bridgeAddress(options.dnsServiceIP);
     this.#applier = new RulesetApplier(hostRunner, logger);
     this.#reconciler = new Reconciler(
@@ -182,7 +185,7 @@ export class DnsFrontend implements Component {
     const lease = leases[this.#server === undefined ? "starting" : isShared ? "shared" : "sole"];
     this.#sendHeartbeat(lease);
     this.#heartbeat?.cancel();
-    this.#heartbeat = this.options.clock.setTimer(lease.renewMs, () => this.#renewLease());
+    this.#heartbeat = this.#heartbeatClock.setTimer(lease.renewMs, () => this.#renewLease());
   }
 
   #sendHeartbeat(lease: { bytes: number }): void {

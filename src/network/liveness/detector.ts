@@ -49,7 +49,7 @@ interface Suspicion {
   requesters: Map<string, string>;
 }
 
-const roundMs = 500;
+export const roundMs = 500;
 /** With 30 % loss in both directions, one round in 100,000 loses a whole burst. */
 const burst = { pings: 16, gapMs: 35, indirectProbeAt: [2, 6, 10], warnAt: 4 };
 const neighbours = 3;

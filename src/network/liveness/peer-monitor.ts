@@ -4,6 +4,7 @@
  * stays unreachable until its pod network is up.
  */
 import type { Clock, Logger } from "#lib/base/ports.ts";
+import { withSharedTimers } from "#lib/async/shared-timers.ts";
 import { systemRandom } from "#lib/async/system-clock.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import type { Peer } from "#network/overlay/compile-overlay.ts";
@@ -28,7 +29,7 @@ export function startPeerMonitor(
   const messages = openMessageSocket(tunnelIP, (from, message) => detector.receive(from, message), logger);
   const detector: FailureDetector = new FailureDetector({
     self: tunnelIP,
-    clock,
+    clock: withSharedTimers(clock),
     random: systemRandom,
     ping: (address) => pings.ping(address),
     readReplies: () => pings.readReplies(),

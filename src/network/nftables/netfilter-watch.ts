@@ -4,6 +4,7 @@
  */
 import { crc32 } from "node:zlib";
 
+import { withSharedTimers } from "#lib/async/shared-timers.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
 import { familiesSeenBy } from "#network/kernel/family-syntax.ts";
@@ -39,7 +40,8 @@ const intervalMs = 2_000;
 const unknown = { generation: -1, foreign: -1, legacy: "" };
 
 export function watchNetfilter(options: NetfilterWatchOptions): NetfilterWatch {
-  const { clock, logger, families } = options;
+  const { logger, families } = options;
+  const clock = withSharedTimers(options.clock);
   let previous = unknown;
   let timer = clock.setTimer(0, poll);
 
