@@ -11,3 +11,7 @@ for (const kind of ["policies", "services"])
       await must("unshare", ["--net", process.execPath, script, kind], { timeoutMs: 600_000 });
     },
   );
+
+test("each port of a large Service reaches its own endpoints", { skip: skipUnlessRoot }, async () => {
+  await must("unshare", ["--net", process.execPath, `${import.meta.dirname}/large-services.ts`]);
+});

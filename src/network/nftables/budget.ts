@@ -1,6 +1,6 @@
 /**
  * Limits the nftables entries that one Service or NetworkPolicy, and one namespace, may add to a node. A small object
- * can expand into many entries (such as ports times endpoints), and all namespaces share one table. The limits are
+ * can expand into many entries (such as ports times external addresses), and all namespaces share one table. The limits are
  * documented in docs/reference/network-rules.md. Does no I/O.
  */
 export const costs = {

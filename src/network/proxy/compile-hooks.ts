@@ -12,7 +12,7 @@ import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { dropRefusals } from "#network/nftables/drop-refusals.ts";
 import { baseChain, emptyRuleset, masqueradeMark } from "#network/nftables/ruleset.ts";
 import type { Chain, Collection, Ruleset } from "#network/nftables/ruleset.ts";
-import type { NodeView } from "./service-port.ts";
+import type { NodeView } from "./endpoint-groups.ts";
 
 /** A node's configuration for one IP family. All addresses are of that family. */
 export interface ProxyNode extends NodeView {

@@ -5,18 +5,17 @@
  * The cost of an update does not grow either. `nft` reads all chains and sets before it writes, but not their elements,
  * so a typical Service consists only of elements. Its address maps to the chain `one-of/N`, which all Services with N
  * endpoints share. That chain picks a random number, and the map `endpoints/NUMBER` has the endpoint. Only Services
- * that need more get their own chains.
+ * that need more get their own chains (see compile-endpoints.ts).
  */
-import { joinHostPort } from "#lib/base/host-port.ts";
 import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
+import { EndpointCompiler } from "./compile-endpoints.ts";
 import { emptyLookup, fromPodDevices, overflowChains, serviceTable, setMark } from "./compile-hooks.ts";
 import type { Lookup, ProxyNode } from "./compile-hooks.ts";
 import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
 import { externalAddressesOf, hasExternalAddress } from "./external-addresses.ts";
-import { sharedEndpointsMax } from "./service-port.ts";
-import type { ServiceEndpoint, ServicePort } from "./service-port.ts";
+import type { ServicePort } from "./service-port.ts";
 
 /** More combinations of addresses and ports than this are not listed one by one. */
 const listedPairsMax = 1000;
@@ -25,14 +24,13 @@ const listedPairsMax = 1000;
 export function compilePorts(ports: readonly ServicePort[], node: ProxyNode): Ruleset {
   const ruleset = emptyRuleset(serviceTable(node.family));
   const guards = new Map<string, string>();
+  const chains = new EndpointCompiler(ruleset, node.family);
   for (const group of Map.groupBy(ports, (port) => externalAddressesOf(port).join()).values()) {
-    const contexts = group.map((port) => ({ ruleset, port, node }));
+    const contexts = group.map((port) => ({ ruleset, port, node, chains }));
     const verdicts = contexts.map((context) => {
       compileClusterIP(context);
       const external = compileExternal(context);
       compileSourceRanges(context, guards);
-      for (const { ip, local } of [...context.port.endpoints, ...context.port.localEndpoints])
-        if (local) put(context, "hairpins", `${ip} . ${ip}`, "");
       return external;
     });
     for (const map of ["service-ips", "refused-ips"] as const)
@@ -44,6 +42,9 @@ export function compilePorts(ports: readonly ServicePort[], node: ProxyNode): Ru
         }),
       );
   }
+  const targets = ports.flatMap(({ endpoints, localEndpoints }) => [...endpoints, ...localEndpoints]);
+  for (const { localIPs } of new Set(targets.map(({ pool }) => pool)))
+    for (const ip of localIPs) put({ ruleset, node }, "hairpins", `${ip} . ${ip}`, "");
   return ruleset;
 }
 
@@ -51,6 +52,7 @@ interface PortContext {
   ruleset: Ruleset;
   port: ServicePort;
   node: ProxyNode;
+  chains: EndpointCompiler;
 }
 
 type AddressMap = keyof typeof overflowChains;
@@ -61,11 +63,7 @@ function compileClusterIP(context: PortContext): void {
   const endpoints = port.internalLocal ? port.localEndpoints : port.endpoints;
   if (endpoints.length === 0)
     return put(context, "refused-ips", key, port.endpoints.length > 0 ? "goto discard" : "goto refuse");
-  const chain =
-    port.affinitySeconds === undefined && endpoints.length <= sharedEndpointsMax
-      ? sharedChain(context, key, endpoints)
-      : dedicatedChain(context, port.internalLocal ? "local" : "service", endpoints);
-  put(context, "service-ips", key, `goto ${chain}`);
+  put(context, "service-ips", key, `goto ${context.chains.forClusterIP(port, key)}`);
 }
 
 /** Compiles the NodePort, and returns the verdicts for the port's external addresses. */
@@ -127,17 +125,14 @@ function compileSourceRanges(context: PortContext, guards: Map<string, string>):
  * With `externalTrafficPolicy: Cluster`, traffic is masqueraded and goes to any endpoint. With `Local`, it keeps its
  * source and goes to a local endpoint, but pods and this node's processes can still reach any endpoint.
  */
-function externalChain(context: PortContext): string {
-  const { ruleset, port, node } = context;
-  const toAnyEndpoint = `goto ${dedicatedChain(context, "service", port.endpoints)}`;
+function externalChain({ ruleset, port, node, chains }: PortContext): string {
+  const toAnyEndpoint = `goto ${chains.forAnyAddress(port, "service")}`;
   const rules = port.externalLocal
     ? [
         `${familySyntax[node.family].ip} saddr ${node.clusterCidr} ${toAnyEndpoint}`,
         ...fromPodDevices(node, toAnyEndpoint),
         `fib saddr type local ${setMark} ${toAnyEndpoint}`,
-        ...(port.localEndpoints.length > 0
-          ? [`goto ${dedicatedChain(context, "local", port.localEndpoints)}`]
-          : []),
+        ...(port.localEndpoints.length > 0 ? [`goto ${chains.forAnyAddress(port, "local")}`] : []),
       ]
     : [`${setMark} ${toAnyEndpoint}`];
   const name = `external/${port.id}`;
@@ -145,84 +140,12 @@ function externalChain(context: PortContext): string {
   return name;
 }
 
-function sharedChain({ ruleset, node }: PortContext, key: string, endpoints: ServiceEndpoint[]): string {
-  const { ip, addressType } = familySyntax[node.family];
-  const declaration = `type ${addressType} . inet_proto . inet_service : ${addressType} . inet_service;`;
-  const choices = endpoints.map((endpoint, number) => {
-    const name = `endpoints/${number}`;
-    const map = ruleset.collections.getOrInsert(name, { type: "map", declaration, elements: new Map() });
-    map.elements.set(key, `${endpoint.ip} . ${endpoint.port}`);
-    ruleset.chains.set(name, {
-      rules: [
-        `meta l4proto { tcp, udp, sctp } dnat ${ip} to ${ip} daddr . meta l4proto . th dport map @${name}`,
-      ],
-    });
-    return `${number} : goto ${name}`;
-  });
-  const name = `one-of/${endpoints.length}`;
-  ruleset.chains.set(name, { rules: [`numgen random mod ${choices.length} vmap { ${choices.join(", ")} }`] });
-  return name;
-}
-
-/**
- * Adds a chain that sends a new connection to one of the endpoints, regardless of its destination. Returns the chain's
- * name.
- */
-function dedicatedChain(
-  context: PortContext,
-  group: "service" | "local",
-  endpoints: ServiceEndpoint[],
-): string {
-  const { ruleset, port } = context;
-  const name = `${group}/${port.id}`;
-  const rules =
-    port.affinitySeconds === undefined
-      ? [pickAtRandom(context, endpoints)]
-      : pickByAffinity(context, port.affinitySeconds, endpoints);
-  ruleset.chains.set(name, { rules });
-  return name;
-}
-
-function pickAtRandom({ port, node }: PortContext, endpoints: ServiceEndpoint[]): string {
-  const choices = endpoints.map((endpoint, number) => `${number} : ${endpoint.ip} . ${endpoint.port}`);
-  return `meta l4proto ${port.protocol} dnat ${familySyntax[node.family].ip} to numgen random mod ${choices.length} map { ${choices.join(", ")} }`;
-}
-
-/**
- * Each endpoint has a set of its recent clients. A client that returns within the timeout goes to the same endpoint.
- */
-function pickByAffinity(
-  { ruleset, port, node }: PortContext,
-  timeoutSeconds: number,
-  endpoints: ServiceEndpoint[],
-): string[] {
-  const { ip, addressType } = familySyntax[node.family];
-  const names = endpoints.map((endpoint) => {
-    // An nftables name cannot contain a colon.
-    const id = `${port.id}/${endpoint.ip.replaceAll(":", "-")}/${endpoint.port}`;
-    // The timeout is part of the name, because a set's declaration cannot change. Names are limited to 255 bytes.
-    const [clients, chain] = [`seen/${id}/${timeoutSeconds}`, `endpoint/${id}`];
-    ruleset.collections.set(clients, {
-      type: "set",
-      declaration: `type ${addressType}; flags dynamic,timeout; timeout ${timeoutSeconds}s;`,
-      elements: new Map(),
-    });
-    ruleset.chains.set(chain, {
-      rules: [
-        `update @${clients} { ${ip} saddr }`,
-        `meta l4proto ${port.protocol} dnat to ${joinHostPort(endpoint.ip, endpoint.port)}`,
-      ],
-    });
-    return { clients, chain };
-  });
-  const choices = names.map(({ chain }, number) => `${number} : goto ${chain}`);
-  return [
-    ...names.map(({ clients, chain }) => `${ip} saddr @${clients} goto ${chain}`),
-    `numgen random mod ${choices.length} vmap { ${choices.join(", ")} }`,
-  ];
-}
-
-function put({ ruleset, node }: PortContext, name: Lookup, key: string, value: string): void {
+function put(
+  { ruleset, node }: Pick<PortContext, "ruleset" | "node">,
+  name: Lookup,
+  key: string,
+  value: string,
+): void {
   const collection = ruleset.collections.getOrInsertComputed(name, () => emptyLookup(name, node.family));
   collection.elements.set(key, value);
 }

@@ -76,7 +76,10 @@ function port(...endpoints: string[]): ServicePort {
     internalLocal: false,
     externalLocal: false,
     affinitySeconds: undefined,
-    endpoints: endpoints.map((ip) => ({ ip, port: 5353, local: false })),
+    endpoints: endpoints.map((ip) => ({
+      pool: { ips: [ip], localIPs: [], isShared: false, firstPort: 5353 },
+      port: 5353,
+    })),
     localEndpoints: [],
     drainingEndpoints: [],
   };

@@ -5,11 +5,12 @@ import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 
 import { objectKey } from "#kube/client/object-store.ts";
-import type { Service } from "#network/state/objects.ts";
+import type { EndpointSlice, Service } from "#network/state/objects.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { HostUsage } from "./external-addresses.ts";
 import { HostUsageReader } from "./host-usage.ts";
 import { renderRuleset } from "#network/nftables/ruleset.ts";
+import { changedTargets, targetsOf } from "./conntrack.ts";
 import { ServiceTable } from "./service-table.ts";
 
 const [own, peer, virtual, outside] = ["203.0.113.1", "203.0.113.2", "203.0.113.3", "203.0.113.4"] as const;
@@ -99,6 +100,70 @@ test("the rules grow with the sum, not the product, of a Service's ports and its
     const length = (count: number) => renderRuleset(tableOf([ofSize(count)]).parts.takeWhole()).length;
     assert.equal(tableOf([ofSize(160)]).rejected.size, 0);
     assert.ok(length(160) < 2.1 * length(80), `${length(80)} and ${length(160)} characters`);
+  }
+});
+
+const variants: Record<string, Service["spec"]> = {
+  "a cluster IP": {},
+  "session affinity": { sessionAffinity: "ClientIP" },
+  "NodePorts that are also ports": { type: "NodePort" },
+  "Local traffic policies": {
+    externalIPs: [outside],
+    externalTrafficPolicy: "Local",
+    internalTrafficPolicy: "Local",
+  },
+};
+for (const [name, spec] of Object.entries(variants))
+  test(`with ${name}, rules and work grow with the sum, not the product, of ports and endpoints`, () => {
+    const measure = (count: number) => {
+      let reads = 0;
+      const ports = numbers(count).map((port) => ({ name: `p${port}`, port, nodePort: (port % count) + 1 }));
+      // The named target ports of half of the pods have other numbers. One more pod has only the first port.
+      const slices = [count, count, 1].map((length, version): EndpointSlice => ({
+        metadata: { uid: "1", namespace: "a", name: `x-${version}` },
+        addressType: "IPv4",
+        ports: ports.slice(0, length).map((each) => ({ name: each.name, port: 1000 * version + each.port })),
+        endpoints: numbers(length).map((host) => ({
+          addresses: [`10.42.${version}.${host}`],
+          nodeName: `n${host % 2}`,
+        })),
+      }));
+      const own = { ...service("a/x", [], []), spec: { clusterIP: "10.43.0.100", ports, ...spec } };
+      const table = new ServiceTable("IPv4");
+      const update = () =>
+        table.update(
+          ["a/x"],
+          { service: () => own, slicesOf: () => slices },
+          { ...node, avoids: () => ++reads < 0 },
+        );
+      update();
+      const { before, after } = update();
+      const pools = new Set(before.flatMap(({ endpoints }) => endpoints.map(({ pool }) => pool)));
+      for (const pool of pools)
+        pool.ips = new Proxy(pool.ips, { get: (...get) => (reads++, Reflect.get(...get)) });
+      assert.equal(changedTargets(targetsOf(before, "tcp"), targetsOf(after, "tcp")).size, 0);
+      assert.equal(table.rejected.size, 0);
+      return { words: renderRuleset(table.parts.takeWhole()).split(" ").length, reads };
+    };
+    const [small, large] = [measure(60), measure(120)];
+    for (const key of ["words", "reads"] as const)
+      assert.ok(large[key] < 2.1 * small[key], `${small[key]} and ${large[key]} ${key}`);
+  });
+
+test("a change of one Service's endpoints does not check the external addresses of the others", () => {
+  for (const count of [10, 100]) {
+    let checks = 0;
+    const hosts = {
+      isReserved: () => false,
+      isUsed: (ip: string) => (checks++, ip === own),
+      isPeer: () => false,
+    };
+    const all = numbers(count).map((each) => service(`a/${each}`, [each], [own, outside]));
+    const table = tableOf(all, hosts);
+    const granted = addressesIn(table);
+    checks = 0;
+    const { after } = table.update(["a/1"], sourceOf(all), node, hosts);
+    assert.deepEqual([checks, after.length, addressesIn(table)], [0, 1, granted]);
   }
 });
 

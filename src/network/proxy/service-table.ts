@@ -24,7 +24,7 @@ export interface ServiceSource {
   slicesOf(key: string): readonly EndpointSlice[];
 }
 
-/** The old and new ports of the Services whose rules have changed. */
+/** The old and new ports of the Services whose rules may have changed. */
 export interface PortChange {
   before: ServicePort[];
   after: ServicePort[];
@@ -71,14 +71,11 @@ export class ServiceTable {
     const pending = [...keys];
     // A change to a large Service may free budget, so the Services that are over budget are retried.
     const waiting = pending.some((key) => this.#large.has(key)) ? [...this.#overBudget.keys()] : [];
-    for (const key of [...pending, ...waiting]) {
+    for (const key of new Set([...pending, ...waiting])) {
       const ports = this.#requestedPorts(key, source, node);
-      if (this.#external.delete(key)) needsGrants = true;
-      if (ports.some(hasExternalAddress)) {
-        this.#external.set(key, { service: source.service(key)!, ports });
-        needsGrants = true;
-      }
-      next.set(key, ports);
+      const granted = this.#request(key, source.service(key), ports);
+      needsGrants ||= granted === undefined;
+      next.set(key, granted ?? ports);
     }
     if (needsGrants) this.#grantAddresses(node, next);
     const change: PortChange = { before: [], after: [] };
@@ -144,6 +141,21 @@ export class ServiceTable {
     );
   }
 
+  /** Returns the ports with their granted addresses, or undefined if the grants of all Services may change. */
+  #request(key: string, service: Service | undefined, ports: ServicePort[]): ServicePort[] | undefined {
+    const previous = this.#external.get(key);
+    if (service === undefined || !ports.some(hasExternalAddress))
+      return this.#external.delete(key) ? undefined : ports;
+    this.#external.set(key, { service, ports });
+    if (previous === undefined || previous.service.metadata.uid !== service.metadata.uid) return undefined;
+    if (!equalJson(previous.ports.map(addressesOf), ports.map(addressesOf))) return undefined;
+    return this.#ports.get(key)!.map(({ externalIPs, loadBalancerIPs }, index) => ({
+      ...ports[index]!,
+      externalIPs,
+      loadBalancerIPs,
+    }));
+  }
+
   /** Resolves conflicts over external addresses, and stores the ports that each Service may use in `next`. */
   #grantAddresses(node: ProxyNode, next: Map<string, ServicePort[]>): void {
     const byAge = [...this.#external].sort(([, a], [, b]) => oldestFirst(a.service, b.service));
@@ -157,7 +169,11 @@ export class ServiceTable {
 
   #setPorts(key: string, after: ServicePort[], node: ProxyNode, change: PortChange): void {
     const before = this.#ports.get(key) ?? [];
-    if (equalJson(before, after)) return;
+    // A port that was not read again has the same array. Comparing the contents would take ports times endpoints.
+    const isSame = (port: ServicePort, index: number) =>
+      port.endpoints === before[index]!.endpoints &&
+      equalJson(addressesOf(port), addressesOf(before[index]!));
+    if (before.length === after.length && after.every(isSame)) return;
     if (after.length === 0) this.#ports.delete(key);
     else this.#ports.set(key, after);
     this.#compile(key, node);
@@ -171,4 +187,9 @@ export class ServiceTable {
       this.#quarantineReasons.has(key) ? undefined : compilePorts(this.#ports.get(key) ?? [], node),
     );
   }
+}
+
+/** Returns the fields on which the grant of external addresses depends. */
+function addressesOf({ protocol, port, clusterIP, externalIPs, loadBalancerIPs }: ServicePort): unknown {
+  return [protocol, port, clusterIP, externalIPs, loadBalancerIPs];
 }

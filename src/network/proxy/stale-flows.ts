@@ -5,6 +5,7 @@ import { networkInterfaces } from "node:os";
 
 import type { IpFamily } from "#kube/kinds/ip-families.ts";
 import { isAbandoned, staleFlowTest, targetsOf, changedTargets } from "./conntrack.ts";
+import type { Target } from "./endpoint-groups.ts";
 import { deleteFlows } from "#network/kernel/flows.ts";
 import type { Avoidance } from "#network/liveness/reachability-tracker.ts";
 import type { Protocol } from "#network/state/objects.ts";
@@ -15,7 +16,7 @@ export class StaleFlows {
   readonly #protocol: Protocol;
   readonly #table: ServiceTable;
   /** Maps the addresses that may have stale flows to their valid endpoints. */
-  readonly #pending = new Map<string, ReadonlySet<string>>();
+  readonly #pending = new Map<string, readonly Target[]>();
   #lastAvoidance: Avoidance | undefined;
 
   constructor(family: IpFamily, protocol: Protocol, table: ServiceTable) {
