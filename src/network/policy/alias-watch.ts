@@ -9,6 +9,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import type { ConfigMap, IngressClass } from "#kube/kinds/resources.ts";
 import type { EndpointSlice, Node } from "#network/state/objects.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { ingressProxyAddresses } from "#network/overlay/compile-overlay.ts";
 import { unroutableNodes } from "#network/overlay/pod-cidrs.ts";
@@ -25,6 +26,7 @@ interface AliasWatchOptions {
 export class AliasWatch {
   readonly #options: AliasWatchOptions;
   readonly #onChange: () => void;
+  readonly #nodeBurst: BurstTrigger;
   readonly #settings: Informer<ConfigMap>;
   /** Undefined until the aliases are enabled, because earlier releases let no node read IngressClasses. */
   #informers: { classes: Informer<IngressClass>; api: Informer<EndpointSlice> } | undefined;
@@ -32,6 +34,7 @@ export class AliasWatch {
   constructor(options: AliasWatchOptions, onChange: () => void) {
     this.#options = options;
     this.#onChange = onChange;
+    this.#nodeBurst = new BurstTrigger(options.clock, onChange);
     this.#settings = this.#watch(resources.configMaps, settingsNamespace, settingsName);
     this.#settings.onChange((settings) => {
       if (!valueIn(settings?.data, clusterSettings.policyAliases)) return;
@@ -41,7 +44,7 @@ export class AliasWatch {
       };
     });
     options.nodes.onChange((node, old) => {
-      if (node?.spec?.podCIDR !== old?.spec?.podCIDR) onChange();
+      if (node?.spec?.podCIDR !== old?.spec?.podCIDR) this.#nodeBurst.trigger((node ?? old)!.metadata.name);
     });
   }
 
@@ -77,6 +80,7 @@ export class AliasWatch {
   }
 
   stop(): void {
+    this.#nodeBurst.cancel();
     for (const each of [this.#settings, ...Object.values(this.#informers ?? {})]) each.stop();
   }
 

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { compilePolicies } from "./compile-policies.ts";
+import { labelKeysOf } from "./pod-view.ts";
 import { renderChange, renderRuleset } from "#network/nftables/ruleset.ts";
 import type { Namespace, NetworkPolicy, Pod } from "#network/state/objects.ts";
 
@@ -52,6 +53,26 @@ test("a new pod changes set elements, not rules", () => {
     renderChange(before, compilePolicies([allow], more, namespaces, node)),
     /^add element ip trivet-policies peers\/shop\/\w+ \{ 10\.42\.3\.2 \}\n$/,
   );
+});
+
+test("a selector reads only the pods with its rarest label, however many the namespace has", () => {
+  const from = [{ podSelector: { matchLabels: { tier: "all", app: "app-1" } } }];
+  for (const count of [20, 200]) {
+    const remote = Array.from({ length: count }, (_, index) =>
+      pod(`p${index}`, "shop", `10.42.2.${index}`, "n2", { tier: "all", app: `app-${index >> 1}` }),
+    );
+    let reads = 0;
+    const remotePods = {
+      namespaces: ["shop"],
+      list: (_: string, key?: string) => remote.filter((each) => !key || labelKeysOf(each).includes(key)),
+      includes: () => ++reads > 0,
+    };
+    const allow = policy("allow", { ingress: [{ from }] });
+    const compile = (listed: Pod[], extra = {}) =>
+      renderRuleset(compilePolicies([allow], listed, namespaces, { ...node, aliasTargets, ...extra }));
+    assert.equal(compile([web], { remotePods }), compile([web, ...remote]));
+    assert.equal(reads, 2);
+  }
 });
 
 test("a pod that no policy selects is not isolated", () => {

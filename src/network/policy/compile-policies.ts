@@ -10,7 +10,6 @@
  * As in other implementations, some traffic is always allowed: established connections, a node to its own pods
  * (probes), a pod to itself, and DNS at the Service IPs that this node serves.
  */
-import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { type IpFamily, filterByFamily } from "#kube/kinds/ip-families.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
@@ -18,8 +17,10 @@ import { familySyntax, neighbourDiscovery } from "#network/kernel/family-syntax.
 import { oldestFirst } from "#network/state/objects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "#network/state/objects.ts";
 import { type AliasTargets, addAliases, proxyChain } from "./compile-aliases.ts";
+import { PodView } from "./pod-view.ts";
+import type { AddressedPod, RemotePods } from "./pod-view.ts";
 import { PolicyCompiler } from "./policy-rules.ts";
-import type { AddressedPod, Direction, PolicyRules, PolicyView } from "./policy-rules.ts";
+import type { Direction, PolicyRules, PolicyView } from "./policy-rules.ts";
 import { emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
 import { errorMessage } from "#lib/base/errors.ts";
@@ -30,6 +31,8 @@ export interface PolicyNode {
   /** The Service IPs that this node serves directly. */
   ownServiceIPs: readonly string[];
   aliasTargets?: AliasTargets | undefined;
+  /** The pods in addition to those that are passed as a list. */
+  remotePods?: RemotePods;
 }
 
 export function policyTable(family: IpFamily): string {
@@ -49,30 +52,29 @@ export function compilePolicies(
   node: PolicyNode,
   quarantineReasonOf: (key: string) => string | undefined = () => undefined,
 ): PolicyRuleset {
-  const addressed = pods.flatMap((pod) => withOwnAddress(pod, node.family));
   const ruleset = { ...baseRuleset(node), rejected: new Map<string, string>() };
-  const allPods = Map.groupBy(pods, ({ metadata }) => metadata.namespace);
   const view: PolicyView = {
     family: node.family,
-    pods: Map.groupBy(addressed, ({ metadata }) => metadata.namespace),
+    pods: new PodView(node.family, pods, node.remotePods),
     namespaces: new Map(namespaces.map((namespace) => [namespace.metadata.name, namespace])),
     aliases:
       node.aliasTargets &&
       addAliases(ruleset, node, node.aliasTargets, {
         namespaceLabels: (name) => view.namespaces.get(name)?.metadata.labels,
-        podLabels: (namespace) => (allPods.get(namespace) ?? []).map(({ metadata }) => metadata.labels),
+        podLabels: (namespace) => view.pods.all(namespace).map(({ metadata }) => metadata.labels),
       }),
   };
   for (const [namespace, group] of Map.groupBy(
     policies.toSorted(oldestFirst),
     ({ metadata }) => metadata.namespace,
   )) {
-    const local = (view.pods.get(namespace) ?? []).filter((pod) => pod.spec?.nodeName === node.name);
+    const local = view.pods.onNode(namespace, node.name);
+    // This node's ingress proxy also needs rules for the pods of other nodes.
+    const needsProxyRules = view.aliases !== undefined && view.pods.hasAddressedPod(namespace);
     const compiler = new PolicyCompiler(namespace, view);
     for (const policy of group) {
       const selected = local.filter((pod) => selects(policy, pod));
-      // This node's ingress proxy also needs rules for the pods of other nodes.
-      if (selected.length === 0 && !(view.aliases && view.pods.has(namespace))) continue;
+      if (selected.length === 0 && !needsProxyRules) continue;
       const key = `${namespace}/${policy.metadata.name}`;
       const directions = directionsOf(policy);
       for (const direction of directions) for (const { ip } of selected) isolate(ruleset, ip, direction);
@@ -187,15 +189,6 @@ function directionsOf({ spec }: NetworkPolicy): Direction[] {
 
 export function selects(policy: NetworkPolicy, pod: Pod): boolean {
   return matchesLabelSelector(policy.spec?.podSelector ?? {}, pod.metadata.labels ?? {});
-}
-
-/** Skips finished pods, whose address may have been reused, and host-network pods, which have the node's address. */
-function withOwnAddress(pod: Pod, family: IpFamily): AddressedPod[] {
-  const { spec, status } = pod;
-  if (status?.phase === "Succeeded" || status?.phase === "Failed" || spec?.hostNetwork) return [];
-  const addresses = [...(status?.podIPs ?? []), { ip: status?.podIP }].flatMap(({ ip }) => ip || []);
-  const [ip] = filterByFamily(family, addresses.map(canonicalAddress));
-  return ip === undefined ? [] : [{ ...pod, ip }];
 }
 
 /** Returns a unique name that, with its prefix, fits the 255-byte limit of a chain name. */

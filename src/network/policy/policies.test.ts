@@ -60,6 +60,26 @@ test("a policy's port name also refers to the port of a sidecar", async (t) => {
   assert.match(written, /ports\/default\/\w+ \{ 10\.42\.0\.2 \. tcp \. 9090 \}/);
 });
 
+test("a burst of other nodes' pods reaches the rules in a few transactions, whatever its size", async (t) => {
+  for (const count of [20, 60]) {
+    const { state, protect, advance, addRemotePod } = await start(t, true);
+    await Promise.all([protect("selected", "10.42.0.2"), advance(2000)]);
+    let transactions = 0;
+    state.nft = async () => void transactions++;
+    // The status of this pod is stale, because a sandbox on this node has its address.
+    await addRemotePod("client", "10.42.0.2");
+    await addRemotePod("other", "10.42.2.1");
+    for (let host = 1; host <= count; host++) {
+      await addRemotePod("client", `10.42.1.${host}`);
+      await advance(1500 / count);
+    }
+    await advance(1000);
+    assert.equal(state.written.match(/10\.42\.1\.\d+/g)?.length, count);
+    assert.doesNotMatch(state.written, /add element .* peers\/.*10\.42\.[02]\./);
+    assert.ok(transactions <= 8, `${transactions} transactions for ${count} pods`);
+  }
+});
+
 test("a sandbox's address overrides stale statuses, and its labels follow the API", () => {
   const sandboxes = new SandboxAddresses();
   const listed = (uid: string, app: string, ip: string, version: string) => ({
@@ -110,7 +130,15 @@ async function start(t: TestContext, isReachable: boolean) {
   });
   await jsonClient(api)("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {
     metadata: { namespace: "default", name: "only-metrics" },
-    spec: { podSelector: { matchLabels: { app: "selected" } }, ingress: [{ ports: [{ port: "metrics" }] }] },
+    spec: {
+      podSelector: { matchLabels: { app: "selected" } },
+      ingress: [
+        { from: [{ podSelector: { matchLabels: { app: "client" } } }], ports: [{ port: "metrics" }] },
+      ],
+    },
+  });
+  await jsonClient(api)("POST", "/api/v1/namespaces/default/serviceaccounts", {
+    metadata: { name: "default" },
   });
   state.isReachable = isReachable;
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
@@ -134,6 +162,13 @@ async function start(t: TestContext, isReachable: boolean) {
   });
   return {
     state,
+    async addRemotePod(app: string, ip: string) {
+      const path = "/api/v1/namespaces/default/pods";
+      const [metadata, containers] = [{ name: ip, labels: { app } }, [{ name: "main", image: "x" }]];
+      await jsonClient(api)("POST", path, { metadata, spec: { nodeName: "n2", containers } });
+      const status = { podIP: ip, podIPs: [{ ip }] };
+      assert.equal((await jsonClient(api)("PATCH", `${path}/${ip}/status`, { status })).status, 200);
+    },
     advance: (ms: number) => clock.runUntil(clock.monotonicMs() + ms, () => 0),
     /** Resolves when the pod may start, with the scripts that nftables has accepted by then. */
     protect: (app: string, ip: string, isStatic = false) =>

@@ -4,7 +4,9 @@
  */
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
+import type { IndexedInformer } from "#kube/client/informer.ts";
 import { objectKey } from "#kube/client/object-store.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
 import { servingPorts } from "#kube/kinds/core/host-ports.ts";
@@ -22,6 +24,8 @@ import type { Namespace, NetworkPolicy, Node, Pod } from "#network/state/objects
 import { ProblemReporter } from "#network/state/problem-reporter.ts";
 import { Quarantine, summarizeNftError } from "#network/nftables/quarantine.ts";
 import { RulesetApplier, removeTable } from "#network/nftables/ruleset-applier.ts";
+import { labelKeysOf } from "./pod-view.ts";
+import type { RemotePods } from "./pod-view.ts";
 import { SandboxAddresses } from "./sandbox-addresses.ts";
 import { kernelHasIPv6 } from "#network/kernel/sysctls.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
@@ -47,11 +51,14 @@ export class PolicyController {
   readonly #policies: Informer<NetworkPolicy>;
   readonly #reporter: ProblemReporter;
   readonly #reconciler: Reconciler;
+  readonly #burst: BurstTrigger;
   readonly #changed = new Set<string>();
   readonly #sandboxes = new SandboxAddresses();
   readonly #trigger = () => this.#reconciler.trigger();
   /** Undefined until the first policy is seen. */
-  #informers: { pods: Informer<Pod>; namespaces: Informer<Namespace>; aliases: AliasWatch } | undefined;
+  #informers:
+    | { pods: IndexedInformer<Pod>; namespaces: Informer<Namespace>; aliases: AliasWatch }
+    | undefined;
   #aliasWait: Promise<unknown> | undefined;
   /** Settled by the next sync that reads the pods. */
   #nextSync: PromiseWithResolvers<void> | undefined;
@@ -71,10 +78,12 @@ export class PolicyController {
     this.#reporter = new ProblemReporter(networkConditions.policies, kind, options);
     const loop = { name: "syncing NetworkPolicies", clock, logger, coalesceMs: 20, resyncMs: 30_000 };
     this.#reconciler = new Reconciler(loop, () => this.#sync());
+    this.#burst = new BurstTrigger(clock, this.#trigger);
     this.#policies.onChange((policy, old) => {
-      this.#changed.add(objectKey((policy ?? old)!));
+      const key = objectKey((policy ?? old)!);
+      this.#changed.add(key);
       this.#informers ??= this.#watchPeers();
-      this.#trigger();
+      this.#burst.trigger(key);
     });
     this.#policies.whenSynced().then(this.#trigger, () => {});
   }
@@ -111,21 +120,26 @@ export class PolicyController {
     this.#informers?.pods.stop();
     this.#informers?.namespaces.stop();
     this.#informers?.aliases.stop();
+    this.#burst.cancel();
     await this.#reconciler.close();
     await this.#reporter.close();
   }
 
   #watchPeers() {
-    const { client, clock, logger } = this.#options;
+    const { client, clock, logger, node } = this.#options;
     const common = { client, clock, logger };
-    const pods = createInformer<Pod>({ ...common, resource: resources.pods, transform: trimPod });
+    const indexes = {
+      label: labelKeysOf,
+      local: ({ spec }: Pod) => (spec?.nodeName === node.name ? [node.name] : []),
+    };
+    const pods = createInformer<Pod>({ ...common, resource: resources.pods, transform: trimPod, indexes });
     const namespaces = createInformer<Namespace>({ ...common, resource: resources.namespaces });
     pods.onChange((pod, old) => {
       if (old !== undefined && old.metadata.uid !== pod?.metadata.uid) this.#sandboxes.remove(old);
       if (JSON.stringify(pod && policyFields(pod)) !== JSON.stringify(old && policyFields(old)))
-        this.#trigger();
+        this.#burst.trigger(objectKey((pod ?? old)!));
     });
-    namespaces.onChange(this.#trigger);
+    namespaces.onChange((namespace, old) => this.#burst.trigger(objectKey((namespace ?? old)!)));
     // This rejects only if the informers are stopped first.
     Promise.all([pods.whenSynced(), namespaces.whenSynced()]).then(this.#trigger, () => {});
     return { pods, namespaces, aliases: new AliasWatch(this.#options, this.#trigger) };
@@ -146,14 +160,21 @@ export class PolicyController {
     const aliasTargets = aliases.targets();
     for (const key of this.#changed) for (const { quarantine } of this.#tables) quarantine.release(key);
     this.#changed.clear();
-    const objects = [this.#policies.list(), this.#sandboxes.merge(pods.list()), namespaces.list()] as const;
+    const localPods = this.#sandboxes.merge(pods.byIndex("local", node.name));
+    const objects = [this.#policies.list(), localPods, namespaces.list()] as const;
+    const hasUnusedAddress = this.#sandboxes.unusedAddressTest();
+    const remotePods: RemotePods = {
+      namespaces: objects[2].map(({ metadata }) => metadata.name),
+      list: (namespace, key) => (key === undefined ? pods.list(namespace) : pods.byIndex("label", key)),
+      includes: (pod) => pod.spec?.nodeName !== node.name && hasUnusedAddress(pod),
+    };
     const waiters = this.#nextSync;
     this.#nextSync = undefined;
     const rejected = new Map<string, string>();
     const writes = this.#tables.map(({ family, ...table }) => async () => {
       if (!node.families.includes(family)) await table.applier.apply(compileIPv6Ban(objects[0]));
       else
-        for (const each of await applyPolicies(table, objects, { ...node, family, aliasTargets }))
+        for (const each of await applyPolicies(table, objects, { ...node, family, aliasTargets, remotePods }))
           rejected.set(...each);
     });
     await attemptAll(writes).catch((error: unknown) => {

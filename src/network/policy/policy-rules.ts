@@ -17,14 +17,13 @@ import { protocolOf } from "#network/state/objects.ts";
 import type { Namespace, NetworkPolicy, Pod } from "#network/state/objects.ts";
 import type { Collection } from "#network/nftables/ruleset.ts";
 import type { Aliases } from "./compile-aliases.ts";
+import type { PodView } from "./pod-view.ts";
 
 export type Direction = "ingress" | "egress";
-export type AddressedPod = Pod & { ip: string };
 
 export interface PolicyView {
   family: IpFamily;
-  /** The pods of all nodes that have their own address in this family, by namespace. */
-  pods: ReadonlyMap<string, AddressedPod[]>;
+  pods: PodView;
   namespaces: ReadonlyMap<string, Namespace>;
   aliases: Aliases | undefined;
 }
@@ -167,8 +166,8 @@ export class PolicyCompiler {
       const names =
         namespaceSelector === undefined
           ? [this.#namespace]
-          : this.#select(namespaceSelector, [...pods.keys()], (name) => namespaces.get(name));
-      const candidates = names.flatMap((name) => pods.get(name) ?? []);
+          : this.#select(namespaceSelector, pods.namespaces, (name) => namespaces.get(name));
+      const candidates = names.flatMap((name) => pods.candidates(name, podSelector.matchLabels));
       for (const { ip } of this.#select(podSelector, candidates, (pod) => pod)) yield ip;
     }
   }
@@ -200,7 +199,8 @@ export class PolicyCompiler {
   /** Port names are resolved in the destination pods. */
   *#numbersOf(direction: Direction, names: ReadonlySet<string>): Iterable<string> {
     const { pods } = this.#view;
-    const targets = direction === "ingress" ? pods.get(this.#namespace)! : [...pods.values()].flat();
+    const namespaces = direction === "ingress" ? [this.#namespace] : pods.namespaces;
+    const targets = namespaces.flatMap((namespace) => pods.candidates(namespace));
     this.#spend(targets.length * names.size * costs.labelComparison);
     for (const pod of targets)
       for (const name of names)

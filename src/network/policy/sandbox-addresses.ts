@@ -25,16 +25,22 @@ export class SandboxAddresses {
       if (uid === deleted.metadata.uid || isMirrorOf(deleted, pod)) this.#pods.delete(uid);
   }
 
-  /** Corrects the addresses of the API's pods, and adds the pods that the API does not show. */
+  /** Returns a test for whether a pod's status has none of the started pods' addresses. */
+  unusedAddressTest(): (pod: Pod) => boolean {
+    const taken = new Set(this.#pods.values().flatMap(addressesOf));
+    return (pod) => !addressesOf(pod).some((ip) => taken.has(ip));
+  }
+
+  /** Corrects the addresses of the API's pods on this node, and adds the pods that the API does not show. */
   merge(listed: readonly Pod[]): Pod[] {
     const own = new Map(this.#pods);
-    const taken = new Set(own.values().flatMap(addressesOf));
+    const hasUnusedAddress = this.unusedAddressTest();
     const others: Pod[] = [];
     for (const pod of listed) {
       const { uid, resourceVersion } = pod.metadata;
       const started = own.get(uid);
       if (started === undefined) {
-        if (!addressesOf(pod).some((ip) => taken.has(ip))) others.push(pod);
+        if (hasUnusedAddress(pod)) others.push(pod);
       } else if (Number(resourceVersion) > Number(started.metadata.resourceVersion))
         own.set(uid, { ...pod, status: { ...pod.status, ...started.status } });
     }
