@@ -179,14 +179,20 @@ export function overlayCommands(desired: Overlay, actual: OverlayState): { ip: s
   const ip: string[] = [];
   const bridge: string[] = [];
   const desiredRoutes = desired.peers.flatMap(({ routes }) => routes);
+  const podCIDRs = new Set(desiredRoutes.map(({ podCIDR }) => podCIDR));
+  const nextHops = new Set(desiredRoutes.map(({ nextHop }) => nextHop));
+  const present = new Set([
+    ...actual.routes.map(({ dst, gateway }) => `route ${dst} ${gateway}`),
+    ...actual.neighbours.map((each) => `neigh ${each.ip} ${each.mac}`),
+    ...actual.forwarding.map(({ mac, nodeIP }) => `fdb ${mac} ${nodeIP}`),
+  ]);
   const peersByMac = new Map(desired.peers.map((peer) => [peer.mac, peer]));
 
   for (const { dst } of actual.routes) {
-    if (!desiredRoutes.some(({ podCIDR }) => podCIDR === dst)) ip.push(`route del ${dst} dev ${device}`);
+    if (!podCIDRs.has(dst)) ip.push(`route del ${dst} dev ${device}`);
   }
   for (const neighbour of actual.neighbours) {
-    if (!desiredRoutes.some(({ nextHop }) => nextHop === neighbour.ip))
-      ip.push(`neigh del ${neighbour.ip} dev ${device}`);
+    if (!nextHops.has(neighbour.ip)) ip.push(`neigh del ${neighbour.ip} dev ${device}`);
   }
   for (const { mac, nodeIP } of actual.forwarding) {
     // Delete the old entry first, because a MAC may have several destinations and `replace` would only add one.
@@ -194,13 +200,13 @@ export function overlayCommands(desired: Overlay, actual: OverlayState): { ip: s
       bridge.push(`fdb del ${mac} dev ${device} dst ${nodeIP} self`);
   }
   for (const peer of desired.peers) {
-    if (!actual.forwarding.some(({ mac, nodeIP }) => mac === peer.mac && nodeIP === peer.nodeIP))
+    if (!present.has(`fdb ${peer.mac} ${peer.nodeIP}`))
       bridge.push(`fdb append ${peer.mac} dev ${device} dst ${peer.nodeIP} self permanent`);
     for (const { podCIDR, nextHop } of peer.routes) {
-      if (!actual.neighbours.some((known) => known.ip === nextHop && known.mac === peer.mac))
+      if (!present.has(`neigh ${nextHop} ${peer.mac}`))
         ip.push(`neigh replace ${nextHop} lladdr ${peer.mac} dev ${device} nud permanent`);
       const scope = familyOf(nextHop) === "IPv4" ? " onlink" : "";
-      if (!actual.routes.some(({ dst, gateway }) => dst === podCIDR && gateway === nextHop))
+      if (!present.has(`route ${podCIDR} ${nextHop}`))
         ip.push(`route replace ${podCIDR} via ${nextHop} dev ${device}${scope}`);
     }
   }
