@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { electVirtualIpHolder, virtualIpCandidates, rankForService } from "./election.ts";
+import { electVirtualIpHolder, virtualIpCandidates, winsService } from "./election.ts";
 import type { Candidate, Member } from "./election.ts";
 
 function node(name: string, overrides: Partial<Candidate> = {}, subnet = "192.0.2.0/24"): Candidate {
@@ -10,7 +10,20 @@ function node(name: string, overrides: Partial<Candidate> = {}, subnet = "192.0.
 
 const addresses = Array.from({ length: 90 }, (_, at) => `192.0.2.${100 + at}`);
 const winners = (nodes: Candidate[], serving: Set<string>[] = []) =>
-  addresses.map((address) => rankForService(address, nodes, serving)[0]?.name);
+  addresses.map((address) =>
+    nodes.flatMap((self) => (winsService(address, self, nodes, serving) ? self.name : [])).join(),
+  );
+
+test("a node compares itself with only a few others for each address, however many there are", () => {
+  for (const count of [30, 300]) {
+    let comparisons = 0;
+    const serving = new Set<string>();
+    serving.has = () => ++comparisons < 0;
+    const nodes = Array.from({ length: count }, (_, index) => node(`n${index}`));
+    for (const address of addresses) winsService(address, nodes.at(-1)!, nodes, [serving]);
+    assert.ok(comparisons < 12 * addresses.length, `${comparisons} comparisons among ${count} nodes`);
+  }
+});
 
 test("addresses spread across nodes regardless of their order, and a failed node moves only its own", () => {
   const before = winners([node("a"), node("b"), node("c")]);

@@ -25,15 +25,17 @@ export interface Member {
 }
 
 /**
- * Ranks the nodes on the address's link, best first. For each of the address's Services with `externalTrafficPolicy:
- * Local`, `serving` lists the nodes with endpoints. A hash of address and node breaks ties, so addresses spread across
- * the nodes and a failed node moves only its own.
+ * Returns true if `self` ranks first among the nodes on the address's link. For each of the address's Services with
+ * `externalTrafficPolicy: Local`, `serving` lists the nodes with endpoints. A hash of address and node breaks ties, so
+ * addresses spread across the nodes and a failed node moves only its own. Most nodes meet a better one after a few
+ * comparisons.
  */
-export function rankForService(
+export function winsService(
   address: string,
+  self: Candidate,
   nodes: readonly Candidate[],
   serving: readonly ReadonlySet<string>[],
-): Candidate[] {
+): boolean {
   const scores = ({ name, isUnreachable, isReady, offer }: Candidate): number[] => [
     Number(!isUnreachable),
     Number(isReady),
@@ -43,11 +45,13 @@ export function rankForService(
     serving.filter((each) => each.has(name)).length,
     Number.parseInt(hash("sha256", `${address} ${name}`).slice(0, 12), 16),
   ];
-  return nodes
-    .filter((node) => canHoldAddress(node, address))
-    .map((node) => ({ node, scores: scores(node) }))
-    .sort((a, b) => b.scores.map((score, index) => score - a.scores[index]!).find(Boolean) ?? 0)
-    .map(({ node }) => node);
+  const own = scores(self);
+  const isBetter = (node: Candidate): boolean =>
+    canHoldAddress(node, address) &&
+    (scores(node)
+      .map((score, index) => score - own[index]!)
+      .find(Boolean) ?? 0) > 0;
+  return canHoldAddress(self, address) && !nodes.some(isBetter);
 }
 
 /** Returns the members that may hold the API's virtual IP, which this node reaches through `link`. */

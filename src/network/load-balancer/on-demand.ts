@@ -9,6 +9,7 @@ import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { balancerReasonOf } from "#kube/contracts/load-balancing.ts";
 import type { Service } from "#network/state/objects.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 
 interface NodeContext {
@@ -33,6 +34,7 @@ export function startBalancerOnDemand(
   let balancer: Promise<Balancer> | undefined;
   let canStart = false;
   let isClosed = false;
+  const burst = new BurstTrigger(clock, notifyBalancer);
 
   function notifyBalancer(): void {
     if (!canStart || isClosed) return;
@@ -57,7 +59,7 @@ export function startBalancerOnDemand(
     const key = `${namespace}/${name}`;
     if (service !== undefined && balancerReasonOf(service) !== undefined) managed.set(key, service);
     else if (!managed.delete(key)) return;
-    notifyBalancer();
+    burst.trigger(key);
   }
 
   for (const service of services.list()) onServiceChange(service);
@@ -72,6 +74,7 @@ export function startBalancerOnDemand(
   return {
     async close() {
       isClosed = true;
+      burst.cancel();
       await (await balancer)?.close();
     },
   };

@@ -5,11 +5,12 @@
 import type { HostReachability } from "#kube/contracts/host-reachability.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
+import { canHoldAddress } from "#kube/contracts/load-balancing.ts";
 import type { BalancerNode } from "#kube/contracts/load-balancing.ts";
 import type { Service } from "#network/state/objects.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
 import { removeTable, RulesetApplier } from "#network/nftables/ruleset-applier.ts";
-import { rankForService } from "./election.ts";
+import { winsService } from "./election.ts";
 import type { Candidate } from "./election.ts";
 import { AddressHolder } from "./holder.ts";
 import type { AddressClaim } from "./holder.ts";
@@ -128,12 +129,14 @@ export class PoolAnnouncer {
 
   #elect(view: PoolView, nodes: readonly Candidate[]): Map<string, AddressClaim> {
     const elected = new Map<string, AddressClaim>();
+    const self = nodes.find(({ name }) => name === this.#options.nodeName);
+    if (self === undefined) return elected;
     for (const [address, { services }] of view.addresses) {
       const serving = services.filter(hasLocalTrafficPolicy).map((service) => view.servingNodes(service));
-      const [first, second] = rankForService(address, nodes, serving);
+      if (!winsService(address, self, nodes, serving)) continue;
       // Without a second candidate, no node could take over, so the address does not expire.
-      if (first?.name === this.#options.nodeName)
-        elected.set(address, { address, lifetimeSeconds: second && lifetimeSeconds });
+      const second = nodes.find((node) => node !== self && canHoldAddress(node, address));
+      elected.set(address, { address, lifetimeSeconds: second && lifetimeSeconds });
     }
     return elected;
   }

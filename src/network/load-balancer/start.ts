@@ -11,6 +11,7 @@ import { createEventRecorder, targetOf } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
 import { objectKey } from "#kube/client/object-store.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client } from "#kube/client/types.ts";
 import * as balancing from "#kube/contracts/load-balancing.ts";
@@ -78,6 +79,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
       recorder.event(targetOf(service), "Warning", "AddressInUse", message);
   });
   const pool = new PoolAnnouncer({ nodeName, view, conflicts, machines, clock, logger });
+  const burst = new BurstTrigger(clock, () => pool.trigger());
   const offerReconciler = new Reconciler(
     {
       name: "updating the node's load balancer annotation",
@@ -120,7 +122,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
     const informer = createInformer({ client, clock, logger, resource, indexes, transform: slimSlice });
     informer.onChange((slice, old) => {
       if (informer.synced && serviceKeysOf((slice ?? old)!).some((key) => options.services.has(key)))
-        pool.trigger();
+        burst.trigger(objectKey((slice ?? old)!));
     });
     informer.whenSynced().then(reconcileAll, () => {});
     return informer;
@@ -133,7 +135,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
 
   nodes.onChange((node, old) => {
     if (!balancing.balancerNodeChanged(node, old)) return;
-    pool.trigger();
+    burst.trigger((node ?? old)!.metadata.name);
     if (node?.metadata.name === nodeName) offerReconciler.trigger();
   });
   // `whenSynced` rejects only when the informer is stopped, here and in `watchSlices`.
@@ -141,6 +143,7 @@ export function startBalancer(options: BalancerOptions): Balancer {
   return {
     trigger: reconcileAll,
     async close() {
+      burst.cancel();
       await Promise.all([pool.close(), offerReconciler.close()]);
       nodes.stop();
       slices?.stop();
