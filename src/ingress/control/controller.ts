@@ -8,6 +8,7 @@ import type { AddonContext, RunningAddon } from "#addons/manager/addon.ts";
 import { enabledAddonsIn } from "#addons/manager/state.ts";
 import type { Backend } from "#lib/backend/backend.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import { addonsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { AcmeIssuer } from "../acme/issuer.ts";
@@ -59,6 +60,7 @@ class Controller implements RunningAddon {
   readonly #feed: TableFeed;
   readonly #pending: PendingCertificates;
   readonly #planner: Reconciler;
+  readonly #burst: BurstTrigger;
   readonly #installer: Reconciler;
   readonly #subscriptions = new DisposableStack();
   #latest: { view: TrackingView; plan: Plan } | undefined;
@@ -80,6 +82,7 @@ class Controller implements RunningAddon {
     this.#planner = new Reconciler({ ...timing, name: "computing the ingress routing table" }, async () =>
       this.#plan(),
     );
+    this.#burst = new BurstTrigger(clock, () => this.#planner.trigger());
     this.#installer = new Reconciler({ ...timing, name: "installing the GatewayClass" }, async () => {
       const resource = this.#cache.resourceOf("GatewayClass");
       if (resource) await installGatewayClass(options.client, resource);
@@ -113,6 +116,7 @@ class Controller implements RunningAddon {
 
   async close(): Promise<void> {
     this.#subscriptions.dispose();
+    this.#burst.cancel();
     this.#feed.close();
     await Promise.all([
       this.#planner.close(),
@@ -136,8 +140,8 @@ class Controller implements RunningAddon {
   readonly #onChange: OnChange = (kind, object, old) => {
     const changed = object ?? old;
     if (changed === undefined && kind === "GatewayClass") this.#installer.trigger();
-    if (changed === undefined || this.#latest?.view.dependsOn(kind, object, old) !== false)
-      this.#planner.trigger();
+    if (changed === undefined || this.#latest === undefined) this.#planner.trigger();
+    else if (this.#latest.view.dependsOn(kind, object, old)) this.#burst.trigger(`${kind} ${keyOf(changed)}`);
     else if (
       kindsWithStatus.includes(kind) ||
       kind === "Endpoints" ||
