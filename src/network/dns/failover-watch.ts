@@ -2,7 +2,9 @@
 import type { Informer } from "#kube/client/types.ts";
 import { nodePredates } from "#kube/contracts/node-capability.ts";
 import { type IpFamily, filterByFamily } from "#kube/kinds/ip-families.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { equalJson } from "#lib/base/json.ts";
+import type { Clock } from "#lib/base/ports.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import type { Node } from "#network/state/objects.ts";
 import { planFailover, servesDns } from "./compile-failover.ts";
@@ -12,6 +14,7 @@ interface FailoverWatchOptions {
   node: FailoverNode & { ownServiceIPs: readonly string[] };
   nodes: Informer<Node>;
   machines: ReachabilityTracker;
+  clock: Clock;
 }
 
 export interface FailoverWatch {
@@ -21,7 +24,7 @@ export interface FailoverWatch {
 }
 
 export function watchFailover(
-  { node, nodes, machines }: FailoverWatchOptions,
+  { node, nodes, machines, clock }: FailoverWatchOptions,
   onChange: () => void,
 ): FailoverWatch {
   let plan: DnsFailover | undefined;
@@ -29,13 +32,15 @@ export function watchFailover(
     plan = undefined;
     onChange();
   };
+  const burst = new BurstTrigger(clock, invalidate);
   const inputsOf = (each?: Node) =>
     each && [servesDns(each), nodePredates(each, "dnsFailover"), each.spec?.podCIDR, each.status?.addresses];
   const subscriptions = [
     machines.onAvoidance(invalidate),
     nodes.onChange((current, old) => {
-      if (!equalJson(inputsOf(current), inputsOf(old))) invalidate();
+      if (!equalJson(inputsOf(current), inputsOf(old))) burst.trigger((current ?? old)!.metadata.name);
     }),
+    () => burst.cancel(),
   ];
   return {
     planFor(family) {

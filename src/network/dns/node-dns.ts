@@ -3,6 +3,7 @@ import { encode } from "dns-packet";
 
 import type { Informer } from "#kube/client/types.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
 import { sleep } from "#lib/async/wait.ts";
 import { peerAddresses } from "#network/overlay/compile-overlay.ts";
@@ -72,8 +73,10 @@ function followNodes(frontend: DnsFrontend, nodes: Informer<Node>, options: Node
     reporter.report(message === undefined ? undefined : { reason: "ServerNotStarted", message });
   const update = () => frontend.setPeers(peerAddresses(nodes.list(), node));
   const addressesOf = (each?: Node) => peerAddresses(each ? [each] : [], node).join();
+  const burst = new BurstTrigger(options.clock, update);
   nodes.onChange((current, old) => {
-    if (nodes.synced && addressesOf(current) !== addressesOf(old)) update();
+    if (nodes.synced && addressesOf(current) !== addressesOf(old))
+      burst.trigger((current ?? old)!.metadata.name);
   });
   nodes.whenSynced().then(update, () => options.logger.debug("the node stopped before it listed the Nodes"));
   return reporter;

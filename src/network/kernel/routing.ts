@@ -108,6 +108,13 @@ const ruleActions: Record<number, Rule["action"]> = { 1: "lookup", 2: "goto", 3:
 
 type DeviceNamer = (index: number | undefined) => string;
 
+/** Unlike `readRouting`, this takes no longer in a larger cluster. */
+export function readDevices(): Device[] {
+  using socket = new KernelSocket("route");
+  const request = { type: dumps.links.type, header: Buffer.alloc(dumps.links.headerBytes), dump: true };
+  return netlinkRequest(socket, request).flatMap(parseDevice).toArray();
+}
+
 export function readRouting(): Routing {
   using socket = new KernelSocket("route");
   function dump<T>(
@@ -127,7 +134,7 @@ export function readRouting(): Routing {
       throw error;
     }
   }
-  const devices = dump(dumps.links, parseDevice);
+  const devices = readDevices();
   const names = new Map<number | undefined, string>(devices.map(({ index, name }) => [index, name]));
   const nameOf: DeviceNamer = (index) => names.get(index) ?? "";
   return {

@@ -3,6 +3,7 @@
  * Trivet still sets the sysctls, assigns the DNS Service's IP, monitors the other nodes at their own addresses, and
  * writes the Service rules unless an external proxy does.
  */
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import { toBalancerNode } from "#kube/contracts/load-balancing.ts";
 import { familyOf, singleHostCidr, filterByFamily } from "#kube/kinds/ip-families.ts";
@@ -66,9 +67,10 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
       peerMonitor.setPeers(nodes.list().flatMap((each) => asPeer(each, nodeIP)));
     },
   );
+  const burst = new BurstTrigger(clock, () => peerReconciler.trigger());
   nodes.onChange((current, old) => {
     const addresses = (each?: Node) => each && toBalancerNode(each).addresses.join();
-    if (addresses(current) !== addresses(old)) peerReconciler.trigger();
+    if (addresses(current) !== addresses(old)) burst.trigger((current ?? old)!.metadata.name);
   });
   return {
     ready: Promise.resolve(proxy?.ready).then(() => setRouteLocalnet(localhostNodePorts)),
@@ -80,6 +82,7 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
     async allowMdns() {},
     async close() {
       watch.close();
+      burst.cancel();
       nodes.stop();
       ranges.close();
       await Promise.all([proxy?.close(), storagePorts.close(), peerReconciler.close(), rangeMonitor.close()]);

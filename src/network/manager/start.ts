@@ -10,6 +10,7 @@ import type { Metrics } from "#lib/base/metrics.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
@@ -184,6 +185,7 @@ class NetworkManager implements Network {
   readonly #podCidrReporter: ProblemReporter;
   readonly #recorder: EventRecorder;
   readonly #netfilter: NetfilterWatch;
+  readonly #nodeBurst: BurstTrigger;
   readonly #loops: Record<"overlay" | "firewall" | "sandboxes", Reconciler>;
   /** The CNI configuration, and therefore the first pod, waits for these steps. */
   readonly #pending = new Set(["services", "firewall"] as const);
@@ -239,15 +241,15 @@ class NetworkManager implements Network {
         this.#loops.sandboxes.trigger();
       },
       onPoll: () => {
-        if (routing.takeChange()) this.#loops.overlay.trigger();
+        if (routing.takeChange() || this.#links.detachedPorts().length > 0) this.#loops.overlay.trigger();
       },
     });
     context.ranges.onChange(() => this.#loops.overlay.trigger());
+    this.#nodeBurst = new BurstTrigger(clock, () => this.#onNodesChanged());
     nodes.onChange((current, old) => {
       // Heartbeats change Nodes all the time; only these parts matter here.
-      if (JSON.stringify(overlayFields(current)) !== JSON.stringify(overlayFields(old)))
-        this.#onNodesChanged();
-      if (usesReplication(current) !== usesReplication(old)) this.#loops.firewall.trigger();
+      if (!equalJson(networkFields(current), networkFields(old)))
+        this.#nodeBurst.trigger((current ?? old)!.metadata.name);
     });
     this.#proxy.ready.then(() => {
       this.#pending.delete("services");
@@ -275,6 +277,7 @@ class NetworkManager implements Network {
 
   async close(): Promise<void> {
     this.#netfilter.close();
+    this.#nodeBurst.cancel();
     this.#context.nodes.stop();
     this.#context.ranges.close();
     const components = [
@@ -408,12 +411,13 @@ async function stopSandboxesOutside(podCIDRs: readonly string[], options: Networ
   for (const { path } of staleLeases) await rm(path, { force: true });
 }
 
-function overlayFields(node: Node | undefined): unknown {
+function networkFields(node: Node | undefined): unknown {
   return (
     node && [
       node.spec?.podCIDR,
       node.spec?.podCIDRs,
       node.status?.addresses?.filter(({ type }) => type === "InternalIP"),
+      usesReplication(node),
     ]
   );
 }

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { waitUntil } from "#lib/async/wait.ts";
 import { RoutingWatch } from "#network/kernel/routing-watch.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
 import type { Node } from "#network/state/objects.ts";
@@ -54,6 +55,25 @@ const kernelState = () =>
 await settle();
 await shell("ip link add pod up master trivet0 type veth peer name inside");
 await settle();
+
+// Further pods are no change of the routing. Only `detachedPorts` sees them, and must remember them.
+await shell("ip link set inside up");
+await waitUntil(async () => (await shell("ip link show trivet0")).includes("state UP"), {
+  timeoutMs: 10_000,
+});
+await settle();
+for (const name of ["veth0000000a", "veth0000000b"]) {
+  const version = routing.version();
+  await shell(`ip link add ${name} mtu 1450 up master trivet0 type veth peer name veth1${name.slice(5)} mtu 1450
+    ip link set veth1${name.slice(5)} up; ip addr add fe80::1/64 dev ${name}`);
+  assert.deepEqual([reconciler.detachedPorts(), routing.version()], [[], version]);
+}
+{
+  const version = routing.version();
+  await shell("ip link del veth0000000b; ip link set veth0000000a nomaster");
+  assert.deepEqual([reconciler.detachedPorts(), routing.version()], [["veth0000000a"], version]);
+}
+await settle();
 const expected = await kernelState();
 for (const damage of [
   "ip route del 10.42.2.0/24",
@@ -66,6 +86,8 @@ for (const damage of [
   "ip -6 neigh flush dev trivet-vxlan nud permanent",
   `bridge fdb del ${desired.peers[0]!.mac} dev trivet-vxlan dst 192.0.2.2 self`,
   "ip link set trivet0 down; ip link set trivet-vxlan mtu 1300",
+  // The kernel drops the notification of the route, because the earlier ones fill the queue.
+  "seq 1000 | sed 's/.*/link set veth0000000a alias &/' | ip -batch -; ip route del 10.42.2.0/24",
   "ip link del trivet-vxlan",
   "ip link del trivet0",
 ]) {

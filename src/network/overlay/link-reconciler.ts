@@ -3,7 +3,7 @@
  * desired state and a snapshot of the kernel's state are unchanged.
  */
 import type { Clock } from "#lib/base/ports.ts";
-import { readRouting, routingTables } from "#network/kernel/routing.ts";
+import { readDevices, readRouting, routingTables } from "#network/kernel/routing.ts";
 import type { Device, Routing } from "#network/kernel/routing.ts";
 import type { RoutingWatch } from "#network/kernel/routing-watch.ts";
 import type { Runner } from "#network/kernel/tools.ts";
@@ -29,7 +29,8 @@ export class LinkReconciler {
   readonly #options: LinkReconcilerOptions;
   #hasSeenBridge = false;
   #last: { state: string; atMs: number; mtu: number } | undefined;
-  #observed: { version: number; snapshot: string; detachedPorts: string[] } | undefined;
+  #observed: { version: number; snapshot: string } | undefined;
+  #observedPorts: { version: number; detached: string[] } | undefined;
   /** The indexes of the pods' devices. The kernel detaches them if the bridge is deleted. */
   #ports = new Set<number>();
 
@@ -40,7 +41,8 @@ export class LinkReconciler {
   /** Returns the pod MTU. If `addedRanges` is undefined, the routes of additional ServiceCIDRs are left unchanged. */
   async reconcile(desired: Overlay, addedRanges?: readonly string[]): Promise<number> {
     const { run, clock, services, underlayMtu } = this.#options;
-    const readState = (): string => JSON.stringify([desired, addedRanges, this.#observe()]);
+    const readState = (): string =>
+      JSON.stringify([desired, addedRanges, this.#snapshot(), this.detachedPorts()]);
     const state = readState();
     const atMs = clock.monotonicMs();
     if (this.#last?.state === state && atMs - this.#last.atMs < fullSyncIntervalMs) return this.#last.mtu;
@@ -49,7 +51,7 @@ export class LinkReconciler {
     const wasCreated = await reconcileBridge(run, desired, mtu, services);
     if (wasCreated && !this.#hasSeenBridge) await this.#options.onFirstBridge();
     this.#hasSeenBridge = true;
-    await attachPorts(run, this.#observe().detachedPorts);
+    await attachPorts(run, this.detachedPorts());
     if (addedRanges !== undefined) await reconcileRangeRoutes(run, desired, addedRanges);
     await reconcileVxlan(run, desired, mtu);
     // Only a snapshot that needed no repair is known to be correct.
@@ -57,18 +59,25 @@ export class LinkReconciler {
     return mtu;
   }
 
-  /** Reads the kernel's state only if it has changed. */
-  #observe(): { snapshot: string; detachedPorts: string[] } {
-    const version = this.#options.routing.version();
-    if (this.#observed?.version !== version) {
-      const routing = readRouting();
-      const detachedPorts = this.#trackPorts(routing.devices);
-      this.#observed = { version, snapshot: snapshotOf(routing), detachedPorts };
-    }
-    return { snapshot: this.#observed.snapshot, detachedPorts: this.#observed.detachedPorts };
+  /**
+   * Returns the names of the devices that were ports of the bridge, and now belong to none. Call this regularly, because
+   * it also records the new ports. It reads the devices only if they may have changed.
+   */
+  detachedPorts(): string[] {
+    const version = this.#options.routing.deviceVersion();
+    if (this.#observedPorts?.version !== version)
+      this.#observedPorts = { version, detached: this.#trackPorts(readDevices()) };
+    return this.#observedPorts.detached;
   }
 
-  /** Returns the names of the devices that were ports of the bridge, and now belong to none. */
+  /** Reads the kernel's state only if it has changed. */
+  #snapshot(): string {
+    const version = this.#options.routing.version();
+    if (this.#observed?.version !== version)
+      this.#observed = { version, snapshot: snapshotOf(readRouting()) };
+    return this.#observed.snapshot;
+  }
+
   #trackPorts(devices: readonly Device[]): string[] {
     const bridge = devices.find(({ name }) => name === overlay.bridge);
     const ports = devices.filter(({ index, master }) =>

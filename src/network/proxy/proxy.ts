@@ -6,6 +6,7 @@ import { Metrics } from "#lib/base/metrics.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { objectKey } from "#kube/client/object-store.ts";
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
 import {
@@ -37,6 +38,7 @@ import { ProxyMeter } from "./proxy-meter.ts";
 import { Quarantine } from "#network/nftables/quarantine.ts";
 import { RulesetApplier } from "#network/nftables/ruleset-applier.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import type { EndpointSlice, Node, Service } from "#network/state/objects.ts";
 import { serviceKeysOf, servicesWithChangedReachability } from "./service-port.ts";
@@ -102,6 +104,7 @@ class Proxier implements ServiceProxy {
   readonly #checks: HealthChecks;
   readonly #reporter: ProblemReporter;
   readonly #reconciler: Reconciler;
+  readonly #burst: BurstTrigger;
   readonly #unsubscribe: () => void;
   readonly #dns: FailoverWatch;
   /** The keys of the Services that must be recompiled. */
@@ -141,6 +144,7 @@ class Proxier implements ServiceProxy {
     this.#reconciler = new Reconciler({ ...loop, onRepeatedFailure: options.onRepeatedFailure }, () =>
       this.#sync(),
     );
+    this.#burst = new BurstTrigger(clock, () => this.#reconciler.trigger());
     this.#avoided = reachability.avoidance.covers;
     this.#unsubscribe = reachability.onAvoidance(() => this.#reconciler.trigger());
     this.#dns = watchFailover(options, () => this.#reconciler.trigger());
@@ -153,6 +157,7 @@ class Proxier implements ServiceProxy {
 
   async close(): Promise<void> {
     this.#unsubscribe();
+    this.#burst.cancel();
     this.#dns.stop();
     this.#services.stop();
     this.#slices.stop();
@@ -162,37 +167,40 @@ class Proxier implements ServiceProxy {
 
   #addEventHandlers(): void {
     const { node, nodes, ranges } = this.#options;
-    const recompile = (keys: readonly string[]): void => {
+    const recompile = (keys: readonly string[], cause: KubeObject): void => {
       for (const key of keys) this.#changed.add(key);
-      this.#reconciler.trigger();
-    };
-    const rereadHosts = (): void => {
-      this.#hosts.invalidate();
-      this.#reconciler.trigger();
+      this.#burst.trigger(objectKey(cause));
     };
     this.#services.onChange((service, old) => {
       const key = objectKey((service ?? old)!);
       if (service?.spec?.externalIPs?.length || service?.status?.loadBalancer?.ingress?.length) {
         this.#exposed.set(key, service);
-        rereadHosts();
+        this.#hosts.invalidate();
       } else this.#exposed.delete(key);
       this.#closedPorts.update(key, service);
-      recompile([key]);
+      recompile([key], (service ?? old)!);
     });
     this.#slices.onChange((slice, old) => {
       this.#meter.sliceChanged(slice, old);
-      recompile([slice, old].flatMap((each) => (each ? serviceKeysOf(each) : [])));
+      recompile(
+        [slice, old].flatMap((each) => (each ? serviceKeysOf(each) : [])),
+        (slice ?? old)!,
+      );
     });
-    ranges.onChange(rereadHosts);
+    ranges.onChange(() => {
+      this.#hosts.invalidate();
+      this.#reconciler.trigger();
+    });
     nodes.onChange((current, old) => {
-      if (this.#exposed.size > 0 && addressesOfNode(current).join() !== addressesOfNode(old).join())
-        rereadHosts();
-      if ((current ?? old)?.metadata.name === node.name && zoneOf(current) !== zoneOf(old))
-        recompile(this.#services.list().map(objectKey));
-      // Closed ports admit the other nodes' addresses.
-      const inputsOf = (each: Node | undefined): string =>
-        [closedPortsOf(each), addressesOfNode(each)].join();
-      if (inputsOf(current) !== inputsOf(old)) this.#reconciler.trigger();
+      const changed = (current ?? old)!;
+      if (changed.metadata.name === node.name) {
+        if (zoneOf(current) !== zoneOf(old)) recompile(this.#services.list().map(objectKey), changed);
+        if (closedPortsOf(current).join() !== closedPortsOf(old).join()) this.#reconciler.trigger();
+      }
+      // External addresses must not capture the nodes' ports, and closed ports admit the nodes' addresses.
+      if (addressesOfNode(current).join() === addressesOfNode(old).join()) return;
+      this.#hosts.invalidate();
+      recompile([], changed);
     });
     const synced = [nodes, this.#services, this.#slices].map((informer) => informer.whenSynced());
     Promise.all(synced).then(() => this.#reconciler.trigger(), this.#ready.reject);

@@ -1,4 +1,5 @@
 /** Keeps the rules of `compile-guard.ts` in the kernel while the cluster uses replicated storage. */
+import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { equalJson } from "#lib/base/json.ts";
@@ -40,8 +41,10 @@ export class StoragePortGuard {
       usesReplication(node),
       node?.status?.addresses,
     ];
+    const burst = new BurstTrigger(clock, () => this.#loop.trigger());
     nodes.onChange((current, old) => {
-      if (!equalJson(relevantPart(current), relevantPart(old))) this.#loop.trigger();
+      if (!equalJson(relevantPart(current), relevantPart(old)))
+        burst.trigger((current ?? old)!.metadata.name);
     });
     nodes.whenSynced().then(
       () => this.#loop.trigger(),
