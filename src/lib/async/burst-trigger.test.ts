@@ -20,15 +20,16 @@ function start() {
   return { state, advance, change };
 }
 
-test("the calls in a burst depend on its length, not on its size, and no change waits over half a second", async () => {
+test("after its first second, a burst of any size causes two calls a second", async () => {
   for (const perStep of [1, 10]) {
     const { state, advance, change } = start();
     for (let step = 0; step < 200; step++) {
       for (let each = 0; each < perStep; each++) change(`${step}/${each}`);
       await advance(20);
+      if (step === 49) assert.deepEqual([state.calls, state.delayMaxMs], [50 * perStep, 0]);
     }
     await advance(500);
-    assert.deepEqual(state, { calls: 5 + 8, pendingSinceMs: Infinity, delayMaxMs: 500 });
+    assert.deepEqual(state, { calls: 50 * perStep + 6, pendingSinceMs: Infinity, delayMaxMs: 500 });
     change("after the burst");
     assert.equal(state.pendingSinceMs, Infinity);
   }

@@ -60,8 +60,8 @@ test("a policy's port name also refers to the port of a sidecar", async (t) => {
   assert.match(written, /ports\/default\/\w+ \{ 10\.42\.0\.2 \. tcp \. 9090 \}/);
 });
 
-test("a burst of other nodes' pods reaches the rules in a few transactions, whatever its size", async (t) => {
-  for (const count of [20, 60]) {
+test("after its first second, a burst of pods of any size causes two transactions a second", async (t) => {
+  for (const count of [40, 80]) {
     const { state, protect, advance, addRemotePod } = await start(t, true);
     await Promise.all([protect("selected", "10.42.0.2"), advance(2000)]);
     let transactions = 0;
@@ -71,12 +71,13 @@ test("a burst of other nodes' pods reaches the rules in a few transactions, what
     await addRemotePod("other", "10.42.2.1");
     for (let host = 1; host <= count; host++) {
       await addRemotePod("client", `10.42.1.${host}`);
-      await advance(1500 / count);
+      await advance(2000 / count);
+      if (host === count / 2) transactions = 0;
     }
     await advance(1000);
     assert.equal(state.written.match(/10\.42\.1\.\d+/g)?.length, count);
     assert.doesNotMatch(state.written, /add element .* peers\/.*10\.42\.[02]\./);
-    assert.ok(transactions <= 8, `${transactions} transactions for ${count} pods`);
+    assert.ok(transactions <= 3, `${transactions} transactions for ${count} pods`);
   }
 });
 
