@@ -68,7 +68,8 @@ export class Peers {
     const before = this.#peers;
     this.#peers = this.#currentPeers(snapshot);
     const peers = [...this.#peers.values()];
-    const findOnDevice = (entry?: Entry) => device.find(({ publicKey }) => publicKey === entry?.publicKey);
+    const onDevice = new Map(device.map((each) => [each.publicKey, each]));
+    const findOnDevice = (entry?: Entry) => onDevice.get(entry?.publicKey ?? "");
     for (const peer of peers) {
       const counters = findOnDevice(peer.entry);
       if (counters !== undefined) peer.activity = updateActivity(peer.activity, counters, nowMs, monotonicMs);
@@ -86,8 +87,9 @@ export class Peers {
       self,
       peers.map(({ entry }) => entry),
     );
+    const desiredKeys = new Set(peers.map(({ entry }) => entry.publicKey));
     const removals = device
-      .filter(({ publicKey }) => !peers.some(({ entry }) => entry.publicKey === publicKey))
+      .filter(({ publicKey }) => !desiredKeys.has(publicKey))
       .flatMap(({ publicKey }) => ["peer", publicKey, "remove"]);
     const changes = peers.flatMap((peer) => {
       const { name, publicKey } = peer.entry;
