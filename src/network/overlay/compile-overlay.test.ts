@@ -26,6 +26,26 @@ test("each peer becomes a forwarding entry, a neighbour and a route", () => {
   });
 });
 
+test("each of the kernel's entries is read equally often in a small and a large cluster", () => {
+  const readsPerPeer = (count: number): number => {
+    const nodes = Array.from({ length: count + 1 }, (_, index) => node(`n${index + 1}`, index + 1));
+    const overlay = compileOverlay(nodes, self)!;
+    let reads = 0;
+    const counted = <T extends object>(entry: T) =>
+      new Proxy(entry, { get: (...get) => (reads++, Reflect.get(...get)) });
+    const commands = overlayCommands(overlay, {
+      routes: overlay.peers.map(({ routes: [route] }) =>
+        counted({ dst: route!.podCIDR, gateway: route!.nextHop }),
+      ),
+      neighbours: overlay.peers.map(({ tunnelIP, mac }) => counted({ ip: tunnelIP, mac })),
+      forwarding: overlay.peers.map(({ mac, nodeIP }) => counted({ mac, nodeIP })),
+    });
+    assert.deepEqual(commands, { ip: [], bridge: [] });
+    return reads / overlay.peers.length;
+  };
+  assert.equal(readsPerPeer(50), readsPerPeer(5));
+});
+
 test("a single tunnel in the nodes' family carries pod traffic of both families", () => {
   const dual = (index: number): Node => ({
     metadata: { uid: "1", name: `n${index}` },
