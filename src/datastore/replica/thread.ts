@@ -5,8 +5,9 @@
  */
 
 import { parentPort, workerData } from "node:worker_threads";
+import { systemClock } from "#lib/async/system-clock.ts";
 import { FatalError, StatusError, toError } from "#lib/base/errors.ts";
-import type { Logger } from "#lib/base/ports.ts";
+import { SummarizingLogger } from "#lib/base/summarizing-logger.ts";
 import { collectWhenIdle } from "#lib/host/idle-collection.ts";
 import { BackendServer } from "./session/backend-server.ts";
 import type { InterruptibleReplica } from "./interruptible-replica.ts";
@@ -25,13 +26,21 @@ if (port === null) throw new Error("this module must run in a worker thread of a
 const post = (message: FromThread) => port.postMessage(message);
 const log = (level: "info" | "warn" | "error") => (message: string, fields?: Record<string, unknown>) =>
   post({ type: "log", level, message, fields: fields ?? {} });
-const logger: Logger = { debug: () => undefined, info: log("info"), warn: log("warn"), error: log("error") };
+// Repeats are summarized before they are posted, so that they cannot pile up while the main thread is busy.
+const logger = new SummarizingLogger(
+  { debug: () => undefined, info: log("info"), warn: log("warn"), error: log("error") },
+  systemClock,
+);
+const postFatal = (error: Error): void => {
+  logger.flush();
+  post({ type: "fatal", error: serializeError(error) });
+};
 
 try {
   const interruptible = await openInterruptible(workerData as ReplicaSettings, logger, {
     onStatus: (status) => post({ type: "status", status }),
     onReopened: postReady,
-    onFatal: (error) => post({ type: "fatal", error: serializeError(error) }),
+    onFatal: postFatal,
   });
   const server = new BackendServer(interruptible.backend, {
     send(body) {
@@ -47,7 +56,7 @@ try {
   postReady(interruptible);
   collectWhenIdle(() => interruptible.releaseCaches());
 } catch (error) {
-  post({ type: "fatal", error: serializeError(toError(error)) });
+  postFatal(toError(error));
 }
 
 /** Reopens the replica from its data directory, possibly with a new member ID and cluster ID. */
@@ -74,7 +83,7 @@ async function handleControl(
 
 /** Executes a call from the main thread. `ReplicaHandle` in `types.ts` documents the operations. */
 async function dispatch(replica: InterruptibleReplica, method: string, args: unknown[]): Promise<unknown> {
-  if (method === "stop") return replica.stop();
+  if (method === "stop") return replica.stop().finally(() => logger.flush());
   if (method === "outage") return replica.outage(args[0] as number);
   const { opened } = replica;
   const { node } = opened;

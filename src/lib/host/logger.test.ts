@@ -27,3 +27,19 @@ test("a full disk does not end the process, and the first lines are written once
   assert.deepEqual([messages[0], messages.at(-1)], ["first", "last"]);
   assert.ok(lines.length < 1500);
 });
+
+test("repeated warnings are summarized when the process exits, and do not keep it alive", async () => {
+  for (const ending of ["", "process.exit(0)"]) {
+    const flood = `
+      import { createLogger } from "${import.meta.resolve("./logger.ts")}";
+      const logger = createLogger("test");
+      for (let count = 0; count < 1000; count++) logger.warn("full");
+      ${ending}`;
+    const output = await run(process.execPath, ["--input-type=module", "--eval", flood]);
+    const lines = output.trimEnd().split("\n");
+    assert.deepEqual(
+      lines.map((line) => (JSON.parse(line) as { leftOut?: number }).leftOut),
+      [undefined, undefined, undefined, 996],
+    );
+  }
+});

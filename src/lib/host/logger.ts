@@ -1,7 +1,9 @@
-/** Creates the node's logger, which writes one JSON line per entry to standard output. */
+/** Creates the node's logger, which writes one JSON line per entry to standard output and summarizes repeats. */
 import { pino } from "pino";
+import { systemClock } from "#lib/async/system-clock.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import { SummarizingLogger } from "#lib/base/summarizing-logger.ts";
 
 /** While the disk is full, this much is kept for the next write that succeeds. Later lines are dropped. */
 const backlogBytes = 2 ** 20;
@@ -22,10 +24,13 @@ export function createLogger(component: string): Logger {
     },
     destination,
   );
-  return {
+  const output: Logger = {
     debug: (message, fields) => logger.debug(fields ?? {}, message),
     info: (message, fields) => logger.info(fields ?? {}, message),
     warn: (message, fields) => logger.warn(fields ?? {}, message),
     error: (message, fields) => logger.error(fields ?? {}, message),
   };
+  const summarizing = new SummarizingLogger(output, systemClock);
+  process.once("exit", () => summarizing.flush());
+  return summarizing;
 }

@@ -108,6 +108,7 @@ test("the cause of an exit is extracted from the log", () => {
     "TypeError: new",
   );
   assert.equal(exitCauseFromLog(70, ['{"level":50,"msg":"died","error":"EIO"}', ...next]), "died: EIO");
+  assert.equal(exitCauseFromLog(1, ["trivet: died", '{"level":50,"msg":"earlier","leftOut":9}']), "died");
   assert.equal(exitCauseFromLog(137, ["trivet: old"]), "killed by SIGKILL");
   assert.equal(
     exitCauseFromLog(127, ["node: no libatomic", "supervisor: the node exited"]),

@@ -22,6 +22,7 @@ const reportWindowMs = 3_600_000;
 const logTailLines = 100;
 const levels = { warn: 40, error: 50 };
 const logEntrySchema = v.object({ level: v.number(), msg: v.string(), error: v.optional(v.unknown()) });
+const summarySchema = v.object({ leftOut: v.number() });
 
 export function recentRestarts(dataDir: string): RecentRestarts | undefined {
   const lastExit = readRestarts(dataDir);
@@ -45,8 +46,9 @@ export function explainUnresponsive(dataDir: string): string {
     case "starting":
       return "the node is starting";
     case "running": {
-      const lastWarning =
-        fullDiskProblem(dataDir) ?? messageOf(serviceManagerOf(dataDir).readLog(1)[0] ?? "", levels.warn);
+      // A request for one line could cut off a long summary.
+      const lastLine = serviceManagerOf(dataDir).readLog(logTailLines).at(-1) ?? "";
+      const lastWarning = fullDiskProblem(dataDir) ?? messageOf(lastLine, levels.warn);
       const reason =
         lastWarning === undefined
           ? "the node is not responding yet"
@@ -81,7 +83,11 @@ export function explainExit(dataDir: string, code: number): string {
 export function exitCauseFromLog(code: number, log: readonly string[]): string {
   const signal = Object.entries(constants.signals).find(([, number]) => number === code - 128);
   if (signal !== undefined) return `killed by ${signal[0]}`;
-  const lines = log.filter((line) => line !== "" && !line.startsWith("supervisor: "));
+  // Summaries of earlier errors are written during the exit, after its cause.
+  const lines = log.filter(
+    (line) =>
+      line !== "" && !line.startsWith("supervisor: ") && tryParseJson(summarySchema, line) === undefined,
+  );
   const errors = lines.flatMap(
     (line) => /(?<=^trivet: ).*|^\w*Error\b.*/.exec(line)?.[0] ?? messageOf(line, levels.error) ?? [],
   );

@@ -34,13 +34,11 @@ type Name = keyof typeof authMetrics;
 type Labels = Record<string, string>;
 
 const boundsSeconds = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
-const warnIntervalMs = 1000;
 
 export class Observer {
   readonly clock: Clock;
   readonly #logger: Logger;
   readonly #series = new Map<string, { name: Name; labels: Labels; value: number; histogram?: Histogram }>();
-  readonly #warnedMs = new Map<string, number>();
 
   constructor(clock: Clock, logger: Logger) {
     this.clock = clock;
@@ -62,11 +60,8 @@ export class Observer {
     return () => (this.clock.monotonicMs() - startedMs) / 1000;
   }
 
-  /** Logs each message at most once a second, so that clients cannot flood the log. `message` must be a constant. */
+  /** `message` must be a constant, so that the logger can summarize what clients repeat. */
   warn(message: string, error: string): void {
-    const nowMs = this.clock.monotonicMs();
-    if (nowMs - (this.#warnedMs.get(message) ?? -Infinity) < warnIntervalMs) return;
-    this.#warnedMs.set(message, nowMs);
     this.#logger.warn(message, { error: error.slice(0, 500) });
   }
 

@@ -11,13 +11,11 @@ import type { ReplicaMeter } from "./meter.ts";
 export interface SlowRequestOptions {
   /** A request is slow if it takes at least this long. */
   slowMs: number;
-  /** The minimum interval between log lines. The next line reports how many were suppressed. */
-  quietMs: number;
   /** Whether this is the only member. If so, unaccounted time is attributed to queueing. Defaults to false. */
   isAlone?: () => boolean;
 }
 
-export const defaultSlowRequests: SlowRequestOptions = { slowMs: 100, quietMs: 1000 };
+export const defaultSlowRequests: SlowRequestOptions = { slowMs: 100 };
 
 const describers = {
   range: (request: RangeRequest) => `range ${rangeText(request)}`,
@@ -64,8 +62,6 @@ class SlowRequestLog {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #options: SlowRequestOptions;
-  #lastLoggedMs = -Infinity;
-  #suppressed = 0;
 
   constructor(meter: ReplicaMeter, clock: Clock, logger: Logger, options: SlowRequestOptions) {
     this.#meter = meter;
@@ -97,13 +93,6 @@ class SlowRequestLog {
   }
 
   #log(method: Measured, text: string, startedMs: number, nowMs: number): void {
-    if (nowMs - this.#lastLoggedMs < this.#options.quietMs) {
-      this.#suppressed++;
-      return;
-    }
-    const suppressed = this.#suppressed === 0 ? {} : { leftOut: this.#suppressed };
-    this.#lastLoggedMs = nowMs;
-    this.#suppressed = 0;
     const { parts, cause } = this.#explain(method, startedMs, nowMs);
     this.#logger.warn("slow request", {
       request: text,
@@ -111,7 +100,6 @@ class SlowRequestLog {
       expectedMs: this.#options.slowMs,
       cause,
       ...parts,
-      ...suppressed,
     });
   }
 

@@ -60,7 +60,7 @@ test("sums the spans within an interval and clips them at its ends", () => {
   assert.equal(spans.within("flush", 0, 1000), 0, "the oldest are not");
 });
 
-test("logs a slow write with a breakdown of its time, at most once a second", async () => {
+test("logs a slow write with a breakdown of its time", async () => {
   const fixture = new Fixture();
   const meter = new ReplicaMeter();
   const backend = measuredBackend(fixture.backend(400), meter, fixture.clock, fixture.logger);
@@ -84,18 +84,12 @@ test("logs a slow write with a breakdown of its time, at most once a second", as
     },
   ]);
   await backend.transact(put);
-  await backend.transact(put);
-  assert.equal(fixture.lines.length, 1, "not more than one line a second, until one has passed");
-  fixture.nowMs += 1000;
-  await backend.transact(put);
-  assert.equal(fixture.lines.length, 2);
-  const { cause, leftOut }: Record<string, unknown> = fixture.lines[1]!.fields;
-  assert.deepEqual([cause, leftOut], ["the other members (replication)", 2]);
+  assert.equal(fixture.lines[1]!.fields["cause"], "the other members (replication)");
 });
 
 test("a single member attributes unaccounted time to queueing", async () => {
   const fixture = new Fixture();
-  const options = { slowMs: 100, quietMs: 1000, isAlone: () => true };
+  const options = { slowMs: 100, isAlone: () => true };
   const backend = measuredBackend(
     fixture.backend(150),
     new ReplicaMeter(),
@@ -111,7 +105,7 @@ test("a single member attributes unaccounted time to queueing", async () => {
 test("counts fast requests without logging them", async () => {
   const fixture = new Fixture();
   const meter = new ReplicaMeter();
-  const options = { slowMs: 50, quietMs: 1000 };
+  const options = { slowMs: 50 };
   const quick = measuredBackend(fixture.backend(20), meter, fixture.clock, fixture.logger, options);
   assert.equal((await quick.transact(put)).succeeded, true);
   assert.equal((await quick.range({ key: "/registry/pods/default/web" })).count, 1);

@@ -18,7 +18,6 @@ import { formatMemberId } from "../member-id.ts";
 import type { Reply } from "../ports.ts";
 import type { Proposals } from "../proposals.ts";
 import { ProposalDeduplicator, validateProposal } from "../proposals.ts";
-import { RateLimitedLogger } from "./rate-limited-logger.ts";
 import type { ReplicaState } from "../replica-state.ts";
 import type { SnapshotReceiver } from "../snapshot-transfer.ts";
 
@@ -45,7 +44,6 @@ interface FrameDispatcherOptions {
 export class FrameDispatcher {
   readonly #options: FrameDispatcherOptions;
   readonly #forwarded = new ProposalDeduplicator();
-  readonly #limitedLogger: RateLimitedLogger;
   /** When the last frame from each member arrived, on the monotonic clock. */
   readonly lastContactMs = new Map<NodeId, number>();
   /** When each member last accepted a message that this replica sent as leader, on the monotonic clock. */
@@ -54,7 +52,6 @@ export class FrameDispatcher {
 
   constructor(options: FrameDispatcherOptions) {
     this.#options = options;
-    this.#limitedLogger = new RateLimitedLogger(options.clock, options.logger);
   }
 
   receive(from: NodeId, bytes: Uint8Array, reply: Reply): void {
@@ -68,7 +65,7 @@ export class FrameDispatcher {
       // The handlers decode the payloads, so they can throw MalformedError too.
       const isMalformed = error instanceof MalformedError;
       if (isMalformed)
-        this.#limitedLogger.warn("dropped malformed frame from peer", { peer, error: String(error) });
+        this.#options.logger.warn("dropped malformed frame from peer", { peer, error: String(error) });
       else this.#options.onError(toError(error));
       return;
     }
@@ -108,7 +105,7 @@ export class FrameDispatcher {
     if (message.from !== from) return;
     const fault = validateMessage(message, { id, term: node.member.term });
     if (fault !== undefined) {
-      this.#limitedLogger.warn("rejected invalid Raft message from peer", {
+      this.#options.logger.warn("rejected invalid Raft message from peer", {
         peer: formatMemberId(from),
         type: message.type,
         fault,

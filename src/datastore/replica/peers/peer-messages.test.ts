@@ -6,7 +6,6 @@ import type { Message } from "#datastore/raft/types.ts";
 import { encodeFrame } from "./frames.ts";
 import { ManualWorld } from "../manual-world.test-support.ts";
 import { parseMemberId } from "../member-id.ts";
-import { RateLimitedLogger } from "./rate-limited-logger.ts";
 
 const none = new Uint8Array(0);
 
@@ -57,21 +56,6 @@ test("a committed membership change that cannot be applied stops the replica cle
   const fatal = world.hosts[1]?.fatal ?? [];
   assert.equal(fatal.length, 1);
   assert.match(fatal[0]?.message ?? "", /no voter would remain/);
-});
-
-test("rejections are logged at a limited rate", () => {
-  let now = 0;
-  const logged: Record<string, unknown>[] = [];
-  const clock = { nowMs: () => now, monotonicMs: () => now, setTimer: () => ({ cancel: () => undefined }) };
-  const warn = (_: string, fields?: Record<string, unknown>) => void logged.push(fields ?? {});
-  const logger = new RateLimitedLogger(clock, { debug: warn, info: warn, warn, error: warn });
-  for (let at = 0; at < 1000; at++) logger.warn("refused", { at });
-  assert.equal(logged.length, 5);
-  now = 10_000;
-  logger.warn("refused", { at: 1000 });
-  assert.deepEqual(logged.at(-1), { at: 1000, leftOut: 995 });
-  logger.warn("refused", { at: 1001 });
-  assert.deepEqual(logged.at(-1), { at: 1001 });
 });
 
 test("drops frames that are partly or wholly malformed", async () => {
