@@ -3,14 +3,13 @@
  * can have expired, or after an hour if there are none.
  */
 import { StatusError } from "#lib/base/errors.ts";
+import { eventTtlMs } from "#kube/contracts/event-ttl.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { events, namespaces } from "#kube/kinds/resources.ts";
 import { listPage, on, remove, requeueAfter } from "./controller.ts";
 import type { Controller, Page, Plan, View } from "./controller.ts";
 import { collectErrors } from "./independently.ts";
 
-/** The default of kube-apiserver's --event-ttl. */
-const ttlMs = 3600_000;
 /** A page bounds the memory. Its events are deleted one at a time, so other writers are not starved. */
 const pageSize = 500;
 /** Expired events may remain this much longer, so that each expensive list finds several to delete. */
@@ -34,13 +33,13 @@ export const eventExpiryController: Controller = {
 };
 
 export function* planExpiry(_view: View, _key: string, nowMs: number): Plan {
-  let nextMs = nowMs + ttlMs;
+  let nextMs = nowMs + eventTtlMs;
   let failure: unknown;
   for (let token: string | undefined = ""; token !== undefined;) {
     const { items, next }: Page = yield* listPage(events, { limit: pageSize, continue: token });
     const expired: KubeObject[] = [];
     for (const event of items) {
-      const expiresMs = lastWrittenMs(event) + ttlMs;
+      const expiresMs = lastWrittenMs(event) + eventTtlMs;
       if (expiresMs > nowMs) nextMs = Math.min(nextMs, expiresMs);
       else expired.push(event);
     }

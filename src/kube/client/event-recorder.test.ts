@@ -191,3 +191,25 @@ test("two components can report on one object in the same millisecond", async ()
   }
   assert.deepEqual((await stored()).sort(), ["1 binder", "1 provisioner"]);
 });
+
+test("an event that recurs after the stored event has expired starts a new count", async () => {
+  const { recorder, stored, time } = createFixture();
+  for (const pauseMs of [0, 3_600_000, 3_600_001]) {
+    time.nowMs += pauseMs;
+    recorder.event(pod, "Normal", "Pulled", "image");
+    await recorder.flush();
+  }
+  assert.deepEqual(await stored(), ["2 image", "1 image"]);
+});
+
+test("an object's rate limit is kept until it has recovered completely", async () => {
+  const { recorder, stored, time } = createFixture();
+  for (const pauseMs of [0, 24 * 300_000]) {
+    time.nowMs += pauseMs;
+    for (let index = 0; index < 30; index++) {
+      recorder.event(pod, "Warning", "BackOff", "again");
+      await recorder.flush();
+    }
+  }
+  assert.deepEqual(await stored(), ["25 again", "24 again"]);
+});

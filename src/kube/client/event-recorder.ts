@@ -2,11 +2,13 @@
  * Records core/v1 events and correlates them like client-go. A repeated event increments the count of the stored event.
  * Many similar events (same object and reason, different messages) within ten minutes are combined into one. Each
  * object is limited to a burst of 25 events of each type, and then one every five minutes. Suppressed events still
- * increment the count.
+ * increment the count. Unlike client-go, it forgets an event once the stored event has expired.
  */
 import { crc32 } from "node:zlib";
 import { StatusError } from "#lib/base/errors.ts";
+import { ExpiringMap } from "#lib/base/expiring-map.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
+import { eventTtlMs } from "#kube/contracts/event-ttl.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { dnsSubdomainErrors } from "#kube/kinds/names.ts";
 import { timestamp } from "#kube/kinds/time.ts";
@@ -43,7 +45,7 @@ export interface EventRecorder {
 const similarLimit = 10;
 const similarWindowMs = 600_000;
 const burst = 25;
-const refillPerSecond = 1 / 300;
+const refillMs = 300_000;
 const cacheLimit = 4096;
 
 /** The desired state of a stored event. */
@@ -86,9 +88,13 @@ export function createEventRecorder(options: EventRecorderOptions): EventRecorde
 
 class CorrelatingRecorder implements EventRecorder {
   readonly #options: EventRecorderOptions;
-  readonly #observed = new Map<string, ObservedEvent>();
-  readonly #similar = new Map<string, SimilarEvents>();
-  readonly #tokens = new Map<string, { left: number; atMs: number }>();
+  readonly #observed = new ExpiringMap<ObservedEvent>(cacheLimit, ({ lastMs }) => lastMs + eventTtlMs);
+  readonly #similar = new ExpiringMap<SimilarEvents>(cacheLimit, ({ lastMs }) => lastMs + similarWindowMs);
+  /** A bucket expires when it is full again. */
+  readonly #tokens = new ExpiringMap<{ left: number; atMs: number }>(
+    cacheLimit,
+    ({ left, atMs }) => atMs + (burst - left) * refillMs,
+  );
   readonly #sender: EventSender<ObservedEvent>;
   #sequence: number;
 
@@ -116,24 +122,20 @@ class CorrelatingRecorder implements EventRecorder {
 
   /** Returns true if the window has so many distinct messages that this event must be combined. */
   #shouldCombine(key: string, message: string, nowMs: number): boolean {
-    const existing = this.#similar.get(key);
-    const similar =
-      existing === undefined || nowMs - existing.lastMs > similarWindowMs
-        ? { messages: new Set<string>(), lastMs: nowMs }
-        : existing;
+    const similar = this.#similar.get(key, nowMs) ?? { messages: new Set<string>(), lastMs: nowMs };
     similar.lastMs = nowMs;
     similar.messages.add(message);
-    setBounded(this.#similar, key, similar);
+    this.#similar.set(key, similar);
     if (similar.messages.size < similarLimit) return false;
     similar.messages.delete(similar.messages.values().next().value!);
     return true;
   }
 
   #allow(targetKey: string, nowMs: number): boolean {
-    const bucket = this.#tokens.get(targetKey) ?? { left: burst, atMs: nowMs };
-    bucket.left = Math.min(burst, bucket.left + (Math.max(0, nowMs - bucket.atMs) / 1000) * refillPerSecond);
+    const bucket = this.#tokens.get(targetKey, nowMs) ?? { left: burst, atMs: nowMs };
+    bucket.left = Math.min(burst, bucket.left + Math.max(0, nowMs - bucket.atMs) / refillMs);
     bucket.atMs = nowMs;
-    setBounded(this.#tokens, targetKey, bucket);
+    this.#tokens.set(targetKey, bucket);
     if (bucket.left < 1) return false;
     bucket.left--;
     return true;
@@ -144,8 +146,7 @@ class CorrelatingRecorder implements EventRecorder {
     event: Pick<ObservedEvent, "target" | "type" | "reason" | "message" | "combined">,
     nowMs: number,
   ): ObservedEvent {
-    const existing = this.#observed.get(key);
-    const observed = existing ?? {
+    const observed = this.#observed.get(key, nowMs) ?? {
       ...event,
       name: eventName(event.target, nowMs, this.#sequence++),
       count: 0,
@@ -157,7 +158,7 @@ class CorrelatingRecorder implements EventRecorder {
     observed.lastMs = nowMs;
     observed.target = event.target;
     observed.message = event.message;
-    setBounded(this.#observed, key, observed);
+    this.#observed.set(key, observed);
     return observed;
   }
 
