@@ -1,29 +1,31 @@
 /**
- * Compares the store with Debian's etcd on one host: durable 1 KiB puts from 1 and 256 clients, with one member and
- * with three on loopback. Trivet's clients are in process, like its API server; etcd supports only gRPC. Rounds
- * alternate, so that background load affects both equally.
+ * Compares the store with Debian's etcd and dqlite on one host: durable 1 KiB puts from 1 and 256 clients, with one
+ * member and with three on loopback. Trivet's clients are in process, like its API server; the others use a socket.
+ * Rounds alternate, so that background load affects all equally.
  *
  *     node bench/store.ts [--quick] [--seconds 4] [--rounds 3]
  */
 
 import { spawn } from "node:child_process";
 import type { ChildProcess } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Client, credentials } from "@grpc/grpc-js";
 import { TestCluster } from "#datastore/replica/cluster.test-support.ts";
 import { ByteWriter } from "#datastore/store/bytes.ts";
+import { DqliteCluster } from "./datastore/dqlite-cluster.ts";
 import { benchOptions } from "./datastore/options.ts";
+import { installPeer } from "./datastore/peers.ts";
+import { Scratch } from "./datastore/scratch.ts";
+import { median, printTable } from "./table.ts";
 
 const options = benchOptions({ seconds: 4, rounds: 3 });
 const { rounds } = options;
 const durationMs = options.seconds * 1000;
 const value = new Uint8Array(1024).fill(120);
+const scratch = new Scratch("store");
 
 interface Store {
-  name: string;
-  members: number;
   put(key: string): Promise<unknown>;
   close(): Promise<void>;
 }
@@ -38,15 +40,13 @@ async function startTrivet(members: number): Promise<Store> {
   const cluster = await TestCluster.start(members);
   const { backend } = cluster.handle(await cluster.leader());
   return {
-    name: "trivet",
-    members,
     put: (key) => backend.transact({ compare: [], success: [{ type: "put", key, value }], failure: [] }),
     close: () => cluster.close(),
   };
 }
 
 async function startEtcd(members: number): Promise<Store> {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-bench-etcd-"));
+  const directory = mkdtempSync(join(scratch.directory, "etcd-"));
   const peers = Array.from(
     { length: members },
     (_, index) => `m${index}=http://127.0.0.1:${23800 + index}`,
@@ -56,19 +56,21 @@ async function startEtcd(members: number): Promise<Store> {
     const client = `http://127.0.0.1:${23790 + index}`;
     const peer = `http://127.0.0.1:${23800 + index}`;
     processes.push(
-      spawn(
-        "etcd",
-        [
-          ["--name", `m${index}`],
-          ["--data-dir", join(directory, `m${index}`)],
-          ["--listen-client-urls", client],
-          ["--advertise-client-urls", client],
-          ["--listen-peer-urls", peer],
-          ["--initial-advertise-peer-urls", peer],
-          ["--initial-cluster", peers],
-          ["--log-level", "error"],
-        ].flat(),
-        { stdio: "ignore" },
+      scratch.adopt(
+        spawn(
+          "etcd",
+          [
+            ["--name", `m${index}`],
+            ["--data-dir", join(directory, `m${index}`)],
+            ["--listen-client-urls", client],
+            ["--advertise-client-urls", client],
+            ["--listen-peer-urls", peer],
+            ["--initial-advertise-peer-urls", peer],
+            ["--initial-cluster", peers],
+            ["--log-level", "error"],
+          ].flat(),
+          { stdio: "ignore" },
+        ),
       ),
     );
   }
@@ -96,8 +98,6 @@ async function startEtcd(members: number): Promise<Store> {
     }
   }
   return {
-    name: "etcd",
-    members,
     put,
     async close() {
       client.close();
@@ -106,6 +106,12 @@ async function startEtcd(members: number): Promise<Store> {
       rmSync(directory, { recursive: true, force: true });
     },
   };
+}
+
+async function startDqlite(members: number): Promise<Store> {
+  const cluster = await DqliteCluster.start(scratch, members);
+  const client = cluster.client(await cluster.leader());
+  return { put: (key) => client.put(key, value), close: () => cluster.close() };
 }
 
 async function measure(store: Store, clients: number): Promise<Result> {
@@ -127,10 +133,6 @@ async function measure(store: Store, clients: number): Promise<Result> {
   return { perSecond: latencies.length / seconds, p50Ms: percentile(0.5), p99Ms: percentile(0.99) };
 }
 
-function median(numbers: number[]): number {
-  return numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)] ?? 0;
-}
-
 function medianOf(samples: Result[]): Result {
   return {
     perSecond: median(samples.map((each) => each.perSecond)),
@@ -140,8 +142,8 @@ function medianOf(samples: Result[]): Result {
 }
 
 const systems: [string, (members: number) => Promise<Store>][] = [["trivet", startTrivet]];
-if (existsSync("/usr/bin/etcd")) systems.push(["etcd", startEtcd]);
-else console.log("etcd is not installed (Debian: etcd-server); measuring only Trivet");
+if (await installPeer("etcd")) systems.push(["etcd", startEtcd]);
+if (await installPeer("dqlite")) systems.push(["dqlite", startDqlite]);
 
 const results = new Map<string, Result[]>();
 for (let round = 0; round < rounds; round++) {
@@ -157,25 +159,21 @@ for (let round = 0; round < rounds; round++) {
   }
 }
 
-console.log(`1 KiB puts, medians of ${rounds} rounds of ${options.seconds} s`);
-console.log("members clients  store    puts/s   p50 ms   p99 ms   rate vs etcd");
+const peers = systems.slice(1).map(([name]) => name);
+const rows: string[][] = [];
 for (const members of [1, 3]) {
   for (const clients of [1, 256]) {
-    const reference = medianOf(results.get(`${members} ${clients} etcd`) ?? []);
+    const resultOf = (name: string) => medianOf(results.get(`${members} ${clients} ${name}`) ?? []);
     for (const [name] of systems) {
-      const { perSecond, p50Ms, p99Ms } = medianOf(results.get(`${members} ${clients} ${name}`) ?? []);
-      const ratio = reference.perSecond === 0 ? "" : (perSecond / reference.perSecond).toFixed(2);
-      console.log(
-        [
-          String(members).padStart(7),
-          String(clients).padStart(7),
-          ` ${name.padEnd(7)}`,
-          perSecond.toFixed(0).padStart(7),
-          p50Ms.toFixed(2).padStart(8),
-          p99Ms.toFixed(2).padStart(8),
-          ratio.padStart(14),
-        ].join(" "),
-      );
+      const { perSecond, p50Ms, p99Ms } = resultOf(name);
+      const ratios = peers.map((peer) => perSecond / resultOf(peer).perSecond);
+      const figures = [p50Ms, p99Ms, ...ratios].map((each) => each.toFixed(2));
+      rows.push([String(members), String(clients), name, perSecond.toFixed(0), ...figures]);
     }
   }
 }
+printTable(
+  `1 KiB puts, medians of ${rounds} rounds of ${options.seconds} s`,
+  ["members", "clients", "store", "puts/s", "p50 ms", "p99 ms", ...peers.map((peer) => `rate vs ${peer}`)],
+  rows,
+);

@@ -18,6 +18,8 @@ export interface Client {
   watch(prefix: string, onValue: (value: Uint8Array) => void): Promise<() => void>;
 }
 
+export type WriteClient = Pick<Client, "put" | "listKeys">;
+
 /** Calls the replica directly, as Trivet's API server does. */
 export function backendClient(backend: Backend): Client {
   return {

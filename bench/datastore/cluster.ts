@@ -2,9 +2,9 @@
  * Starts Trivet and etcd clusters with equivalent settings: three members, one process per member, one shared disk,
  * durable writes, mutual TLS for peers and gRPC clients, and five minutes of history.
  */
-import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { EtcdCluster } from "./etcd-cluster.ts";
+import { installPeer } from "./peers.ts";
 import type { Scratch } from "./scratch.ts";
 import { TrivetCluster } from "./trivet-cluster.ts";
 import type { Cluster, Issuer } from "./cluster-interface.ts";
@@ -16,7 +16,7 @@ export type Side = (typeof sides)[number];
 export async function startCluster(side: Side, scratch: Scratch, members = 3): Promise<Cluster> {
   const issuer = await createIssuer();
   if (side === "Trivet") return TrivetCluster.start(scratch, issuer, members);
-  await requireEtcd();
+  if (!(await installPeer("etcd"))) throw new Error("the comparison needs etcd");
   return EtcdCluster.start(scratch, issuer, members);
 }
 
@@ -50,13 +50,4 @@ export async function createIssuer(): Promise<Issuer> {
     });
     return { authority: authority.certificate, ...issued };
   };
-}
-
-/** Installs Debian's etcd if it is missing, which needs root. */
-async function requireEtcd(): Promise<void> {
-  if (findExecutable("etcd") !== undefined) return;
-  if (process.getuid?.() !== 0)
-    throw new Error("the comparison needs etcd: install Debian's etcd-server, or run this as root");
-  console.log("installing etcd-server ...");
-  await installPackages(["etcd-server"]);
 }

@@ -1,7 +1,7 @@
 /** Injects a fault into the leader while clients write through another member. */
 import { setTimeout as delay } from "node:timers/promises";
 import { monotonicMs } from "#lab/processes.ts";
-import type { Cluster } from "./cluster-interface.ts";
+import type { FailoverCluster } from "./cluster-interface.ts";
 import type { Acknowledged } from "./steady-writes.ts";
 import { steadyPrefix } from "./steady-writes.ts";
 
@@ -15,13 +15,13 @@ export interface Interruption {
 const warmUpMs = 500;
 /**
  * etcd holds a write that was lost with its leader for 7 s, so a patient client would measure that timeout instead of
- * the election.
+ * the election. dqlite's client is connected to the leader, so its write fails immediately.
  */
-const requestTimeoutsMs = { Trivet: undefined, etcd: 200 };
+const requestTimeoutsMs = { Trivet: undefined, etcd: 200, dqlite: undefined };
 
 /** Keeps writing for `afterMs` after the fault, then restarts the leader, whose process must have exited by then. */
 export async function interruptLeader(
-  cluster: Cluster,
+  cluster: FailoverCluster,
   writers: number,
   afterMs: number,
   fault: (leader: number) => Promise<void>,
@@ -45,7 +45,7 @@ export async function interruptLeader(
 }
 
 /** Returns the number of acknowledged writes that are missing from the cluster. */
-export async function countLost(cluster: Cluster, acknowledged: Acknowledged[]): Promise<number> {
+export async function countLost(cluster: FailoverCluster, acknowledged: Acknowledged[]): Promise<number> {
   const keys = new Set(await cluster.directDriver(await cluster.leader())("listKeys", steadyPrefix));
   return acknowledged.filter(({ key }) => !keys.has(key)).length;
 }

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { monotonicMs } from "#lab/processes.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
-import type { Client } from "./client.ts";
+import type { WriteClient } from "./client.ts";
 
 export interface SteadyWrites {
   writers: number;
@@ -23,7 +23,7 @@ export const steadyPrefix = "/steady/";
 const writeIntervalMs = 2;
 
 /** Resolves after `durationMs` with the acknowledged writes, in order of acknowledgement. */
-export async function steadyWrites(client: Client, settings: SteadyWrites): Promise<Acknowledged[]> {
+export async function steadyWrites(client: WriteClient, settings: SteadyWrites): Promise<Acknowledged[]> {
   const acknowledged: Acknowledged[] = [];
   const value = new Uint8Array(100);
   const endMs = monotonicMs() + settings.durationMs;

@@ -1,5 +1,5 @@
 /** The tasks that a benchmark client can run, either inside a member's process or over gRPC. */
-import type { Client } from "./client.ts";
+import type { Client, WriteClient } from "./client.ts";
 import { fill, load } from "./load.ts";
 import { steadyWrites } from "./steady-writes.ts";
 import { observe, paceWrites } from "./watch-lag.ts";
@@ -10,7 +10,7 @@ const tasks = {
   paceWrites,
   observe,
   steadyWrites,
-  listKeys: (client: Client, prefix: string) => client.listKeys(prefix),
+  listKeys: (client: WriteClient, prefix: string) => client.listKeys(prefix),
 };
 
 type Tasks = typeof tasks;
@@ -19,10 +19,17 @@ export type TaskArgument<Name extends TaskName> = Parameters<Tasks[Name]>[1];
 export type TaskResult<Name extends TaskName> = Awaited<ReturnType<Tasks[Name]>>;
 
 /** Runs a task on a client, in whichever process the client lives. */
-export type Driver = <Name extends TaskName>(
+export type Driver<Names extends TaskName = TaskName> = <Name extends Names>(
   name: Name,
   argument: TaskArgument<Name>,
 ) => Promise<TaskResult<Name>>;
+
+/** Runs only the tasks that need no more than a `WriteClient`. */
+export type WriteDriver = Driver<"steadyWrites" | "listKeys">;
+
+export function writeDriverOf(client: WriteClient): WriteDriver {
+  return driverOf(client as Client);
+}
 
 export function driverOf(client: Client): Driver {
   return (name, argument) => runTask(client, name, argument);
