@@ -4,7 +4,7 @@
  * `--runs N` repeats each benchmark, and then prints the medians of its tables.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
  * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
- * `snapshot`, `sizing` and `soak`, which takes two hours.
+ * `snapshot`, `sizing` and `soak`, which takes three hours.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";

@@ -1,8 +1,10 @@
 /**
- * Checks that nothing grows without bound. Three nodes create and delete pods, Jobs, Services and volumes for two hours,
- * and the leader changes every five minutes. No process restarts, so each one keeps whatever it leaks.
+ * Checks that nothing grows without bound. Three nodes create and delete pods, Jobs, Services and volumes for three
+ * hours, and the leader changes every five minutes. No process restarts, so each one keeps whatever it leaks.
  *
- *     npm run bench -- soak [--seconds 7200]
+ *     npm run bench -- soak [--seconds 10800] [--rounds 720]
+ *
+ * By default, a round starts every 15 s. With more rounds than that, several run at the same time.
  */
 import { setTimeout as delay } from "node:timers/promises";
 import { readClusterStatus, withApi } from "#lab/drill/cluster.ts";
@@ -10,16 +12,16 @@ import { waitFor } from "../e2e/harness/harness.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
 import { launcher, startLab } from "./lab/lab.ts";
 import { gauges, sample } from "./soak/gauges.ts";
+import { judge, periods } from "./soak/verdict.ts";
 import { churnOnce } from "./soak/workload.ts";
 import { median, printTable } from "./table.ts";
 
-const { seconds } = benchOptions({ seconds: 7200, rounds: 1 });
-const periods = 4;
+const options = benchOptions({ seconds: 10_800, rounds: 0 });
 /** A fixed rate keeps the trash and the history at one size, whatever the machine's speed. */
-const roundIntervalMs = 15_000;
-const leaderChangeIntervalMs = 300_000;
-/** From the second period to the last. The first is the warm-up. */
-const maxGrowth = 0.1;
+const stepMs = 15_000;
+const roundsPerLeader = 20;
+const steps = Math.max(periods, Math.round((options.seconds * 1000) / stepMs));
+const rounds = options.rounds || steps;
 
 const lab = await startLab();
 // By default, the trash, the history and the audit log take days to reach their limits.
@@ -28,29 +30,45 @@ for (const { name } of lab.status())
   await lab.mustRun(name, [launcher, "up", "--audit-log-maxsize", "1", "--audit-log-maxbackup", "1"]);
 const samples = Array.from({ length: periods }, (): number[][] => []);
 const startMs = performance.now();
-const periodNow = (): number => Math.floor((periods * (performance.now() - startMs)) / 1000 / seconds);
-let rounds = 0;
+let started = 0;
 let leaderChanges = 0;
-for (let period = 0; period < periods; period = periodNow()) {
-  await Promise.all([withApi(lab, (api) => churnOnce(api, `soak-${++rounds}`)), delay(roundIntervalMs)]);
-  samples[period]!.push(await sample(lab));
-  logProgress(`round ${rounds}: ${samples[period]!.at(-1)!.map(Math.round).join(", ")}`);
-  if (performance.now() - startMs < (leaderChanges + 1) * leaderChangeIntervalMs) continue;
+for (let step = 0; step < steps; step++) {
+  const length = Math.ceil((rounds * (step + 1)) / steps) - started;
+  const namespaces = Array.from({ length }, () => `soak-${++started}`);
+  await Promise.all([
+    ...namespaces.map((namespace) => withApi(lab, (api) => churnOnce(api, namespace))),
+    delay(stepMs),
+  ]);
+  const values = await sample(lab);
+  samples[Math.floor((periods * step) / steps)]!.push(values);
+  logProgress(`round ${started}: ${values.map(Math.round).join(", ")}`);
+  if (started < (leaderChanges + 1) * roundsPerLeader) continue;
   await changeLeader();
   leaderChanges++;
 }
 
-const rows = gauges.map(({ label, maxPerNode }, index) => {
+const rows = gauges.map((gauge, index) => {
   const medians = samples.map((period) => median(period.map((each) => each[index]!)));
-  const limit = maxPerNode === undefined ? medians[1]! * (1 + maxGrowth) : maxPerNode * lab.status().length;
-  const last = medians.at(-1)!;
-  // No gauge is ever 0 on a running node, so that value means that the gauge is broken.
-  if (!(last > 0 && last <= limit)) process.exitCode = 1;
-  return [label, ...[...medians, limit].map((each) => each.toFixed(0))];
+  const { limit, lastHourGrowth, hasPassed } = judge(medians, gauge, lab.status().length);
+  if (!hasPassed) process.exitCode = 1;
+  const figures = [...medians, limit].map((each) => each.toFixed(0));
+  return [gauge.label, ...figures, `${(100 * lastHourGrowth).toFixed(1)} %`, hasPassed ? "passed" : "failed"];
 });
+const tookSeconds = Math.round((performance.now() - startMs) / 1000);
 printTable(
-  `${rounds} rounds and ${leaderChanges} leader changes in ${seconds} s: the median of each quarter, summed over three nodes`,
-  ["metric", "first", "second", "third", "last", "limit for the last"],
+  `${rounds} rounds and ${leaderChanges} leader changes in ${tookSeconds} s: the median of each sixth, summed over three nodes`,
+  [
+    "metric",
+    "first",
+    "second",
+    "third",
+    "fourth",
+    "fifth",
+    "last",
+    "limit for the last",
+    "fourth to last",
+    "result",
+  ],
   rows,
 );
 

@@ -3,11 +3,10 @@ import { readdirSync, readFileSync } from "node:fs";
 import type { Lab } from "#lab/lab.ts";
 import { defaultDataDir } from "#lib/host/paths.ts";
 import { memoryOf } from "../datastore/process-memory.ts";
+import type { Limits } from "./verdict.ts";
 
-interface Gauge {
+interface Gauge extends Limits {
   label: string;
-  /** Replaces the limit on growth, for a value that takes most of a run to reach its bound. */
-  maxPerNode?: number;
   read(node: { lab: Lab; name: string; pid: number }): number | Promise<number>;
 }
 
@@ -23,7 +22,7 @@ const logs = ["trivet.log", "containerd/containerd.log"].flatMap((path) => [path
 const measuredApart = ["replica", "undo", "audit", "storage", ...logs];
 
 export const gauges: readonly Gauge[] = [
-  { label: "anonymous memory, MB", read: ({ pid }) => memoryOf(pid).privateMb },
+  { label: "anonymous memory, MB", maxLastHourGrowth: 0.01, read: ({ pid }) => memoryOf(pid).privateMb },
   // Resident memory includes mapped code, which the kernel drops and reads again, so it cannot identify a leak.
   counted(
     "containerd's anonymous memory, MB",
