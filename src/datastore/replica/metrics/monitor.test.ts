@@ -1,8 +1,22 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { until } from "#lib/testing/until.test-support.ts";
-import { TestCluster } from "../cluster.test-support.ts";
+import { TestCluster, testLogger } from "../cluster.test-support.ts";
 import type { ReplicaHandle } from "../types.ts";
+
+test("the replica thread summarizes slow requests, and reports the rest when it stops", async () => {
+  const lines: Record<string, unknown>[] = [];
+  const warn = (message: string, fields = {}) => void (message === "slow request" && lines.push(fields));
+  const cluster = await TestCluster.start(1, { logger: { ...testLogger("node0"), warn }, slowRequestMs: 0 });
+  try {
+    for (let at = 0; at < 50; at++) await cluster.handle(0).backend.range({ key: `k${at}` });
+    await cluster.handle(0).stop();
+  } finally {
+    await cluster.close();
+  }
+  assert.equal(lines.length, 11);
+  assert.match(JSON.stringify(lines[10]!["leftOutValues"]), /k10.*k49/);
+});
 
 describe("metrics of three replicas", () => {
   let cluster: TestCluster;
