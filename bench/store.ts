@@ -142,8 +142,9 @@ function medianOf(samples: Result[]): Result {
 }
 
 const systems: [string, (members: number) => Promise<Store>][] = [["trivet", startTrivet]];
-if (await installPeer("etcd")) systems.push(["etcd", startEtcd]);
-if (await installPeer("dqlite")) systems.push(["dqlite", startDqlite]);
+// A run without rounds measures nothing, so it must not install packages.
+if (rounds > 0 && (await installPeer("etcd"))) systems.push(["etcd", startEtcd]);
+if (rounds > 0 && (await installPeer("dqlite"))) systems.push(["dqlite", startDqlite]);
 
 const results = new Map<string, Result[]>();
 for (let round = 0; round < rounds; round++) {
