@@ -264,7 +264,7 @@ class NodeAgent implements Agent {
       pods: this.#pods,
       warn: (reason, message) => this.#recordNodeEvent({ type: "Warning", reason, message }),
     });
-    void this.#workers.follow(this.#pods);
+    void this.#workers.follow(this.#pods, await volumes.leftovers());
     void this.#pods.whenSynced().then(() => podSyncGate.markSynced());
     void this.#pods.whenSynced().then(() => this.#context.hardware.expectPublishedDrivers());
   }

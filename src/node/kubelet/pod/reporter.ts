@@ -50,6 +50,10 @@ export class PodReporter {
     return this.#status;
   }
 
+  get isFinal(): boolean {
+    return this.#isFinal;
+  }
+
   /** The pod's runtime state, including containers that only the status still records. */
   get view(): PodView {
     return withMissingContainers(this.#context.cache.view(this.pod.metadata.uid), this.#status);

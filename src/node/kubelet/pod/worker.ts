@@ -49,6 +49,8 @@ export class PodWorker {
   #stage: Stage = "new";
   /** True if the pod no longer exists in the API server, so there is nothing to update or delete. */
   #removed = false;
+  /** True once the terminated pod has no files, mounts, devices or cgroup left. */
+  #isReleased = false;
   #deadline: Timer | undefined;
   /** The grace period of the latest eviction, if any. */
   #evictionGraceSeconds: number | undefined;
@@ -114,6 +116,16 @@ export class PodWorker {
     return (
       this.isRunning || (this.#stage === "terminating" && this.#reporter.view.containers.some(isRunning))
     );
+  }
+
+  /**
+   * Skips the termination and cleanup of a pod that a previous kubelet has already ended. Call it before `update`, and
+   * only if the pod has no files or devices on this node.
+   */
+  adoptIfEnded(): void {
+    if (!this.#reporter.isFinal || this.#isLive) return;
+    this.#stage = "terminated";
+    this.#isReleased = true;
   }
 
   /** Handles an update of the pod from the API server. */
@@ -222,6 +234,7 @@ export class PodWorker {
 
   /** Schedules a sync after a possible change to the pod. */
   requestSync(): void {
+    if (this.#isReleased && !this.#isLive && !this.#isDeleting && !this.#hasEvictedContainers) return;
     if (this.#stage === "terminating" && this.#reporter.view.containers.some(isRunning))
       this.#reporter.report();
     void this.#loop.runNow();
@@ -235,6 +248,21 @@ export class PodWorker {
     this.#reporter.close();
     // Do not wait for a grace period, which may be long. The next kubelet resumes the termination.
     if (this.#stage !== "terminating" && this.#stage !== "halted") await this.#loop.whenIdle();
+  }
+
+  get #isDeleting(): boolean {
+    return this.#removed || this.pod.metadata.deletionTimestamp !== undefined;
+  }
+
+  /** True if the runtime has a running container or a ready sandbox of this pod. */
+  get #isLive(): boolean {
+    const { containers, sandboxes } = this.#context.cache.view(this.uid);
+    return containers.some(isRunning) || sandboxes.some(({ ready }) => ready);
+  }
+
+  get #hasEvictedContainers(): boolean {
+    const { containers, sandboxes } = this.#context.cache.view(this.uid);
+    return this.status?.reason === evictedReason && containers.length + sandboxes.length > 0;
   }
 
   #watchDeadline(): void {
@@ -327,9 +355,10 @@ export class PodWorker {
 
   /** Cleans up the pod and, if it is being deleted, removes it from the API server. */
   async #syncTerminated(): Promise<void> {
-    const deleting = this.#removed || this.pod.metadata.deletionTimestamp !== undefined;
+    const deleting = this.#isDeleting;
     if (deleting || this.status?.reason === evictedReason) await removeFromRuntime(this.#context, this.pod);
     await releasePod(this.#context, this.uid);
+    this.#isReleased = true;
     if (!deleting) return;
     await this.#reporter.flush();
     if (!this.#removed) await deleteFromApi(this.#context, this.pod);

@@ -1,13 +1,16 @@
-/** Tests how pod workers react to eviction and preemption, with a runtime whose containers never stop. */
+/** Tests how pod workers adopt finished pods, and how they react to eviction and preemption. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "#lib/testing/until.test-support.ts";
 import { LiveSettings } from "#node/config/settings.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import type { AgentContext } from "../context.ts";
-import { container, exited, instance, podOf, viewOf } from "../plan/pod-fixture.test-support.ts";
+import { AgentPaths } from "../paths.ts";
+import { container, exited, instance, podOf, sandbox, viewOf } from "../plan/pod-fixture.test-support.ts";
 import { noCapabilities } from "../plan/runtime-capabilities.ts";
+import type { PodView } from "../plan/runtime-view.ts";
 import { Evictor } from "../pressure/evictor.ts";
+import type { Pod } from "../types.ts";
 import { PodWorkers } from "./workers.ts";
 
 /** Every pod has one running container, whose ID is the pod's UID. `stops` has each ID with its grace period. */
@@ -122,4 +125,74 @@ test("a pod whose containers have succeeded is not failed by an eviction while i
   sidecarExit.resolve();
   await until(() => ["Succeeded", "Failed"].includes(worker.status?.phase ?? ""), "the final status");
   assert.deepEqual([worker.status?.phase, worker.status?.reason], ["Succeeded", undefined]);
+});
+
+/** Starts a kubelet with one finished pod for each entry of `views`. `calls` has its calls to the runtime and host. */
+async function adoptFinished(
+  views: Record<string, PodView>,
+  { withFiles = [] as string[], withDevices = [] as string[], evicted = [] as string[] } = {},
+) {
+  const { context, workers } = setUp();
+  const calls: string[] = [];
+  const record = (action: string) => async (id: string) => (calls.push(`${action} ${id}`), true);
+  const { cache, cgroups, runtime, volumes, probes: ignoreCalls } = context as AgentContext;
+  const view = (uid: string) => views[uid] ?? viewOf([], []);
+  Object.assign(cache, {
+    view,
+    all: () => [],
+    refresh: async (uid: string) => (await record("refresh")(uid), view(uid)),
+  });
+  Object.assign(cgroups, { destroy: async () => true });
+  Object.assign(volumes, { remove: record("release") });
+  Object.assign(runtime, { stopSandbox: record("stop"), removeSandbox: record("remove") });
+  Object.assign(context, {
+    client: { delete: async (_resource: object, _namespace: string, name: string) => record("delete")(name) },
+    hardware: { loaded: { managers: { holders: withDevices, claims: { unprepare: async () => {} } } } },
+    meter: { podSynced() {}, cgroup: (_operation: string, work: () => unknown) => work() },
+    paths: new AgentPaths("/nonexistent", "/nonexistent/logs"),
+    references: ignoreCalls,
+    tokens: ignoreCalls,
+    images: ignoreCalls,
+  });
+  const pods = Object.keys(views).map((uid): Pod => ({
+    ...podOf({}, { name: uid, uid }),
+    status: evicted.includes(uid) ? { phase: "Failed", reason: "Evicted" } : { phase: "Succeeded" },
+  }));
+  await workers.follow({ whenSynced: async () => {}, list: () => pods, onChange() {} } as never, withFiles);
+  return { calls, pods, workers };
+}
+
+const stopped = (id: string) => viewOf([], [sandbox({ id, ready: false })]);
+
+test("a finished pod without files causes no work after a restart, until it is deleted", async () => {
+  const { calls, pods, workers } = await adoptFinished({ gone: viewOf([], []), kept: stopped("s-kept") });
+  workers.requestSyncAll();
+  await new Promise(setImmediate);
+  assert.deepEqual([calls.length, workers.pods().length], [0, 2]);
+
+  const pod = pods[1]!;
+  workers.run({ ...pod, metadata: { ...pod.metadata, deletionTimestamp: "2030-01-01T01:00:00Z" } });
+  await until(() => workers.get("kept") === undefined, "the deletion");
+  assert.deepEqual(calls, ["remove s-kept", "refresh kept", "release kept", "delete kept"]);
+});
+
+test("a restart completes the cleanup of a finished pod that still holds something", async () => {
+  const { calls, workers } = await adoptFinished(
+    {
+      files: stopped("s-files"),
+      devices: viewOf([], []),
+      live: viewOf([], [sandbox({ id: "s-live" })]),
+      evicted: stopped("s-evicted"),
+    },
+    { withFiles: ["files"], withDevices: ["devices"], evicted: ["evicted"] },
+  );
+  const callsOf = (action: string) => calls.filter((each) => each.startsWith(action)).toSorted();
+  await until(() => callsOf("release").length === 4, "the cleanup");
+  assert.deepEqual(callsOf("stop"), ["stop s-files", "stop s-live"]);
+  assert.deepEqual(callsOf("remove"), ["remove s-evicted"]);
+
+  await new Promise(setImmediate);
+  workers.get("files")!.requestSync();
+  await new Promise(setImmediate);
+  assert.equal(callsOf("release files").length, 1, "a pod is released only once");
 });

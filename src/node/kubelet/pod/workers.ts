@@ -75,9 +75,12 @@ export class PodWorkers {
     });
   }
 
-  /** Starts workers once the informer has synced, and then follows its changes. Never rejects. */
-  async follow(pods: Informer<Pod>): Promise<void> {
-    const { logger, references } = this.#context;
+  /**
+   * Starts workers once the informer has synced, and then follows its changes. `withFiles` has the UIDs of the pods for
+   * which a previous kubelet has left files or volumes. Never rejects.
+   */
+  async follow(pods: Informer<Pod>, withFiles: readonly string[]): Promise<void> {
+    const { hardware, logger, references } = this.#context;
     await pods.whenSynced();
     if (this.#closed) return;
     // Create all workers first, so that already admitted pods hold their resources. New pods are then admitted oldest
@@ -88,14 +91,18 @@ export class PodWorkers {
       .filter((pod) => mirroredUid(pod) === undefined)
       .toSorted((a, b) => createdMs(a) - createdMs(b))
       .map((pod) => ({ pod, worker: this.#add(pod) }));
-    for (const { pod, worker } of workers) worker.update(pod);
+    const unreleased = new Set([...withFiles, ...(hardware.loaded?.managers.holders ?? [])]);
+    for (const { pod, worker } of workers) {
+      if (!unreleased.has(worker.uid)) worker.adoptIfEnded();
+      worker.update(pod);
+    }
     pods.onChange((pod, old) => this.#onPod(pod, old));
     references.onChange((uids) => {
       for (const uid of uids) this.get(uid)?.requestSync();
     });
     this.#removeOrphans();
     this.#hasSynced = true;
-    await this.#removeLeftovers().catch((error: unknown) => {
+    await this.#removeLeftovers(withFiles).catch((error: unknown) => {
       logger.warn("failed to clean up orphaned pod directories", { error: String(error) });
     });
   }
@@ -139,10 +146,10 @@ export class PodWorkers {
    * Removes the files and cgroups of pods unknown to both the API server and the runtime, left by a crash during
    * cleanup.
    */
-  async #removeLeftovers(): Promise<void> {
-    const { paths, volumes } = this.#context;
+  async #removeLeftovers(withFiles: readonly string[]): Promise<void> {
+    const { paths } = this.#context;
     const shouldKeep = (uid: string) => this.#closed || this.#workers.has(uid);
-    const leftovers = (await volumes.leftovers()).filter((uid) => !shouldKeep(uid));
+    const leftovers = withFiles.filter((uid) => !shouldKeep(uid));
     // Run concurrently, because one cleanup may have to wait for a volume driver.
     await Promise.all([
       ...leftovers.map((uid) => releasePod(this.#context, uid)),
