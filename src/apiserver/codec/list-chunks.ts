@@ -4,6 +4,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Clock } from "#lib/base/ports.ts";
+import { WireWriter } from "#lib/protobuf/writer.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
 import type { Representation } from "./negotiate.ts";
 import { protobufList } from "./protobuf-object.ts";
@@ -76,20 +77,21 @@ async function* textChunks(list: ListSource, form: TextForm, clock: Clock): Asyn
 /** The total length comes first in protobuf, so nothing can be sent until the last item is encoded. */
 async function* protobufChunks(list: ListSource, clock: Clock): AsyncGenerator<Uint8Array> {
   const form = protobufList(list.head);
-  const items: Uint8Array[] = [];
+  const writer = new WireWriter();
+  const chunks: Uint8Array[] = [];
   let sliceEndsMs = clock.monotonicMs() + timeSliceMs;
   for (const entry of list.entries) {
-    items.push(form.item(list.toItem(entry) as Record<string, unknown>));
+    form.item(writer, list.toItem(entry) as Record<string, unknown>);
+    if (writer.length >= minChunkLength) chunks.push(writer.finish());
     if (clock.monotonicMs() < sliceEndsMs) continue;
     // Yield an empty chunk, so that the reader can apply backpressure.
     yield new Uint8Array();
     await nextTurn();
     sliceEndsMs = clock.monotonicMs() + timeSliceMs;
   }
-  const { before, after } = form.around(items.reduce((sum, { length }) => sum + length, 0));
+  chunks.push(writer.finish());
+  const { before, after } = form.around(chunks.reduce((sum, { length }) => sum + length, 0));
   yield before;
-  const itemsPerChunk = 200;
-  for (let start = 0; start < items.length; start += itemsPerChunk)
-    yield Buffer.concat(items.slice(start, start + itemsPerChunk));
+  while (chunks.length > 0) yield chunks.shift()!;
   yield after;
 }

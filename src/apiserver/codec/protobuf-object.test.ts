@@ -52,6 +52,17 @@ test("microsecond times and binary Secret data round-trip", () => {
   assert.deepEqual(roundTrip(secret), secret);
 });
 
+test("a large value is not copied for each message around it", (context) => {
+  const sizeBytes = 1_000_000;
+  const data = { release: Buffer.alloc(sizeBytes, 1).toString("base64") };
+  const secret = { apiVersion: "v1", kind: "Secret", metadata: { name: "a" }, data, type: "Opaque" };
+  const { mock } = context.mock.method(Buffer, "allocUnsafe");
+  encodeProtobufEvent("ADDED", secret);
+  const allocatedBytes = mock.calls.reduce((sum, call) => sum + call.arguments[0], 0);
+  assert.ok(allocatedBytes < 3 * sizeBytes, `allocated ${allocatedBytes} bytes`);
+  assert.deepEqual(roundTrip(secret), secret);
+});
+
 test("union fields in a CRD's schema round-trip", () => {
   const text = { type: "string", enum: ["a", "b"], default: "a" };
   const openAPIV3Schema = {

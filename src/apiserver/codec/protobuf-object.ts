@@ -14,6 +14,7 @@ import { WireWriter } from "#lib/protobuf/writer.ts";
 type Json = Record<string, unknown>;
 
 const magic = Buffer.from([0x6b, 0x38, 0x73, 0x00]);
+const initialBytes = 512;
 const metaPackage = "io.k8s.apimachinery.pkg.apis.meta.v1.";
 
 /** Whether objects of this kind, and lists of them, have a protobuf form. */
@@ -24,29 +25,20 @@ export function hasProtobufForm(apiVersion: string, kind: string): boolean {
 
 /** Encodes an object in upstream's envelope. The object must have an apiVersion and a kind that supports protobuf. */
 export function encodeProtobuf(object: Json): Uint8Array {
-  const { apiVersion, kind, ...content } = object as { apiVersion: string; kind: string };
-  const raw = encodeMessage(messageNameOf(apiVersion, kind), content);
-  // An empty encoding and media type are written too, as upstream does.
-  const unknown = new WireWriter()
-    .bytes(1, typeOf(apiVersion, kind))
-    .bytes(2, raw)
-    .string(3, "")
-    .string(4, "")
-    .finish();
-  return Buffer.concat([magic, unknown]);
+  return writeEnvelope(new WireWriter(initialBytes), object).view();
 }
 
 /** Encodes a list item by item, in the same envelope. `head` is the list without its items. */
 export function protobufList(head: Json): {
-  /** Encodes one object as an element of the list's `items`. */
-  item(object: Json): Uint8Array;
+  /** Writes one object as an element of the list's `items`. */
+  item(writer: WireWriter, object: Json): void;
   /** Returns the bytes before and after the items, given the items' total size. */
   around(itemsBytes: number): { before: Uint8Array; after: Uint8Array };
 } {
   const { apiVersion, kind, ...content } = head as { apiVersion: string; kind: string };
   const name = messageNameOf(apiVersion, kind);
   return {
-    item: (object) => encodeMessage(name, { items: [object] }),
+    item: (writer, object) => void writeFields(writer, name, { items: [object] }),
     around(itemsBytes) {
       const start = encodeMessage(name, content);
       const opening = new WireWriter()
@@ -61,11 +53,23 @@ export function protobufList(head: Json): {
 
 /** Encodes a watch event as a length-prefixed frame. */
 export function encodeProtobufEvent(type: string, object: Json): Buffer {
-  const raw = new WireWriter().bytes(1, encodeProtobuf(object)).finish();
-  const event = new WireWriter().string(1, type).bytes(2, raw).finish();
-  const length = Buffer.alloc(4);
-  length.writeUInt32BE(event.length);
-  return Buffer.concat([length, event]);
+  const frame = new WireWriter(initialBytes)
+    .string(1, type)
+    .message(2, (extension) => extension.message(1, (raw) => writeEnvelope(raw, object)))
+    .finish(4);
+  frame.writeUInt32BE(frame.length - 4);
+  return frame;
+}
+
+function writeEnvelope(writer: WireWriter, object: Json): WireWriter {
+  const { apiVersion, kind, ...content } = object as { apiVersion: string; kind: string };
+  // An empty encoding and media type are written too, as upstream does.
+  return writer
+    .raw(magic)
+    .bytes(1, typeOf(apiVersion, kind))
+    .message(2, () => writeFields(writer, messageNameOf(apiVersion, kind), content))
+    .string(3, "")
+    .string(4, "");
 }
 
 function typeOf(apiVersion: string, kind: string): Uint8Array {
@@ -80,18 +84,22 @@ function messageNameOf(apiVersion: string, kind: string): string {
 }
 
 function encodeMessage(name: string, object: Json): Uint8Array {
+  return writeFields(new WireWriter(), name, object).view();
+}
+
+/** Nested messages are written in place. Otherwise each level would allocate its own copies of a large value. */
+function writeFields(writer: WireWriter, name: string, object: Json): WireWriter {
   const fields = messageFields(name);
   if (fields === undefined) throw new Error(`unknown protobuf message ${name}`);
-  const writer = new WireWriter();
   for (const [number, field] of fields) {
     if (field.form === "inline") {
-      writer.bytes(number, encodeMessage(field.type, object));
+      writer.message(number, () => writeFields(writer, field.type, object));
       continue;
     }
     const value = object[field.name];
     if (value !== undefined && value !== null) writeField(writer, number, field, value);
   }
-  return writer.finish();
+  return writer;
 }
 
 function writeField(writer: WireWriter, number: number, field: MessageField, value: unknown): void {
@@ -100,11 +108,8 @@ function writeField(writer: WireWriter, number: number, field: MessageField, val
       for (const each of value as unknown[]) writeValue(writer, number, field.type, each);
       return;
     case "map":
-      for (const [key, each] of Object.entries(value as Json)) {
-        const entry = new WireWriter().string(1, key);
-        writeValue(entry, 2, field.type, each);
-        writer.bytes(number, entry.finish());
-      }
+      for (const [key, each] of Object.entries(value as Json))
+        writer.message(number, () => writeValue(writer.string(1, key), 2, field.type, each));
       return;
     default:
       writeValue(writer, number, field.type, value);
@@ -130,7 +135,9 @@ function writeValue(writer: WireWriter, number: number, type: string, value: unk
       return;
     default: {
       const encode = customEncoders[type.slice(type.lastIndexOf(".") + 1)];
-      writer.bytes(number, encode === undefined ? encodeMessage(type, (value ?? {}) as Json) : encode(value));
+      if (encode === undefined)
+        writer.message(number, () => writeFields(writer, type, (value ?? {}) as Json));
+      else writer.bytes(number, encode(value));
     }
   }
 }

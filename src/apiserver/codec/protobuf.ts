@@ -120,7 +120,7 @@ function decodeValue(type: string, field: WireField, depth: number): unknown {
     case "d":
       return doubleOf(field);
     case "y":
-      return Buffer.from(bytesOf(field)).toString("base64");
+      return asBuffer(bytesOf(field)).toString("base64");
     default: {
       const bytes = bytesOf(field);
       const decode = customDecoders[type.slice(type.lastIndexOf(".") + 1)];
@@ -244,5 +244,9 @@ function checkWireType({ number, wireType }: WireField, expected: number): void 
 }
 
 function text(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("utf8");
+  return asBuffer(bytes).toString("utf8");
+}
+
+function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -15,6 +15,10 @@ export class WireWriter {
     this.#buffer = Buffer.allocUnsafe(capacityBytes);
   }
 
+  get length(): number {
+    return this.#length;
+  }
+
   /** Writes an integer, enum or boolean. A negative value takes ten bytes, in 64-bit two's complement. */
   integer(field: number, value: number | bigint): this {
     if (typeof value === "bigint" || value < 0 || value > Number.MAX_SAFE_INTEGER)
@@ -89,10 +93,16 @@ export class WireWriter {
     return message;
   }
 
+  /** Returns the message without copying. It is valid until the next write. */
+  view(): Buffer {
+    return this.#buffer.subarray(0, this.#length);
+  }
+
   #reserve(sizeBytes: number): void {
     const needed = this.#length + sizeBytes;
     if (needed <= this.#buffer.length) return;
-    const larger = Buffer.allocUnsafe(Math.max(needed + 2 * maxVarintBytes, 2 * this.#buffer.length));
+    // The spare eighth keeps the small fields after a large value from doubling the buffer.
+    const larger = Buffer.allocUnsafe(Math.max(needed + (needed >> 3), 2 * this.#buffer.length));
     this.#buffer.copy(larger, 0, 0, this.#length);
     this.#buffer = larger;
   }
