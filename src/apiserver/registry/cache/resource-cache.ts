@@ -27,6 +27,8 @@ export interface CacheWatcher {
 
 /** Events kept per resource for watches that resume. Older ones are read from the backend. */
 const historyLimit = 1024;
+/** An event keeps the previous state of its object in memory. It counts once more for each multiple of this size. */
+const historyUnitBytes = 8 << 10;
 
 export class ResourceCache {
   #codec: ObjectCodec;
@@ -36,6 +38,8 @@ export class ResourceCache {
   readonly #entries = new Map<string, Entry>();
   readonly #ordered = new OrderedEntries();
   #history: CacheEvent[] = [];
+  /** The sum of `weightOf` over `#history`. */
+  #historyWeight = 0;
   /** `#history` contains every event after this revision. */
   #historyFloor = 0;
   #lastChange = 0;
@@ -102,6 +106,7 @@ export class ResourceCache {
     }
     this.#ordered.replace(this.#entries.values());
     this.#history = [];
+    this.#historyWeight = 0;
     this.#historyFloor = revision;
     this.#lastChange = revision;
     this.#notifyReplacement(before);
@@ -208,11 +213,20 @@ export class ResourceCache {
 
   #appendToHistory(event: CacheEvent): void {
     this.#history.push(event);
-    if (this.#history.length >= historyLimit * 2) this.#dropOldest(this.#history.length - historyLimit);
+    this.#historyWeight += weightOf(event);
+    if (this.#historyWeight < historyLimit * 2) return;
+    let dropped = 0;
+    for (let weight = this.#historyWeight; weight > historyLimit; dropped++)
+      weight -= weightOf(this.#history[dropped]!);
+    this.#dropOldest(dropped);
   }
 
   #dropOldest(dropped: number): void {
     this.#historyFloor = this.#history[dropped - 1]?.revision ?? this.#historyFloor;
-    this.#history = this.#history.slice(dropped);
+    for (const event of this.#history.splice(0, dropped)) this.#historyWeight -= weightOf(event);
   }
+}
+
+function weightOf({ previous }: CacheEvent): number {
+  return 1 + Math.floor((previous?.item.length ?? 0) / historyUnitBytes);
 }
