@@ -106,7 +106,8 @@ export class ByteWriter {
   #reserve(count: number): void {
     const needed = this.#length + count;
     if (needed <= this.#buffer.length) return;
-    const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#buffer.length * 2));
+    // The spare eighth keeps the small fields after a large value from doubling the buffer.
+    const larger = Buffer.allocUnsafeSlow(Math.max(needed + (needed >> 3), this.#buffer.length * 2));
     larger.set(this.#buffer.subarray(0, this.#length));
     this.#buffer = larger;
   }
