@@ -3,6 +3,7 @@
  * produced in chunks as the client reads it, so it neither blocks the event loop nor accumulates for a slow client.
  * Chunks start small and grow, so a client that reads nothing costs little memory.
  */
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 import { entryBytes, entryObject } from "#apiserver/registry/served-entry.ts";
@@ -113,6 +114,7 @@ function collectItems(
   let index = start;
   for (; index < entries.length && sizeBytes < limitBytes; index++) {
     const item = itemOf(resource, entries[index] as Entry);
+    collectAfterLargeValue(item.length);
     if (index > 0) parts.push(comma);
     parts.push(item);
     sizeBytes += item.length;

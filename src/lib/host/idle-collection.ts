@@ -6,6 +6,7 @@ import { flushCompileCache } from "node:module";
 import { performance } from "node:perf_hooks";
 import { getHeapStatistics } from "node:v8";
 import { CollectionSchedule, sampleIntervalMs } from "./collection-schedule.ts";
+import { returnFreeMemory } from "./malloc.ts";
 
 /** The memory in use after the last collection. */
 let baselineBytes = 0;
@@ -39,13 +40,6 @@ export function collectWhenIdle(releaseCaches?: () => void): void {
     returnFreeMemory();
     baselineBytes = usedBytes();
   }, sampleIntervalMs).unref();
-}
-
-/** Without malloc_trim, glibc returns only the free memory at the end of its heap to the kernel. */
-function returnFreeMemory(): void {
-  const { dlopen } = process.getBuiltinModule("node:ffi");
-  using libc = dlopen(null, { malloc_trim: { arguments: ["uint64"], return: "int32" } });
-  libc.functions.malloc_trim(0n);
 }
 
 function usedBytes(): number {

@@ -7,6 +7,7 @@
  */
 import { parseServedJson } from "#lib/base/exact-json.ts";
 import type { KeyValue } from "#lib/backend/backend.ts";
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import { rawJson } from "#kube/kinds/go/raw-json.ts";
 import type { AnyKind } from "#kube/kinds/kind.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -99,6 +100,7 @@ export class ObjectCodec {
     const isCanonical =
       this.#refresh === undefined && this.#rawField === undefined && this.#hasStoredHead(bytes);
     const rest = isCanonical ? bytes.subarray(this.#storedHead.length) : this.#reencode(bytes);
+    collectAfterLargeValue(value.length);
     const offset = endOfUid(rest);
     const opening = `{${metadataStart}`;
     const injected = offset === 0 ? `"resourceVersion":"${revision}",` : `,"resourceVersion":"${revision}"`;
@@ -123,6 +125,7 @@ export class ObjectCodec {
   }
 
   decode(item: Buffer): KubeObject {
+    collectAfterLargeValue(item.length);
     return parseServedJson(this.headText + item.toString("utf8", 1)) as KubeObject;
   }
 }
@@ -233,6 +236,7 @@ export class Entry {
 
   /** Builds a response or watch event in one buffer: the object with kind and apiVersion, between two ASCII strings. */
   framed(before: string, after: string): Buffer {
+    collectAfterLargeValue(this.item.length);
     const { head } = this.codec;
     const start = before.length + head.length;
     const bytes = Buffer.allocUnsafe(start + this.item.length - 1 + after.length);

@@ -7,6 +7,7 @@
 import type { Backend, WatchEvent, WatchRequest } from "#lib/backend/backend.ts";
 import { runLeaseCall } from "#lib/backend/leases.ts";
 import { toError } from "#lib/base/errors.ts";
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import {
   readRangeRequest,
   readTransaction,
@@ -174,6 +175,8 @@ export class BackendServer {
       return;
     }
     this.#lastEvents = { events, revision };
+    for (const { kv, previous } of events)
+      collectAfterLargeValue(kv.value.length + (previous?.value.length ?? 0));
     this.#send("events", id, (out) => {
       out.list(events, (event) => writeWatchEvent(out, event)).integer(revision);
     });
