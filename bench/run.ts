@@ -4,7 +4,7 @@
  * `--runs N` repeats each benchmark, and then prints the medians of its tables.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
  * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
- * `snapshot`, `sizing` and `soak`, which takes three hours.
+ * `snapshot`, `sizing`, `scale`, `helm`, `restart` and `soak`, which takes three hours.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
@@ -23,6 +23,7 @@ const flags = [
   "--heap-growing-percent=50",
   "--no-allocation-site-pretenuring",
   "--invocation-count-for-feedback-allocation=32",
+  "--max-large-page-pool-size=4",
   "--flush-baseline-code",
   "--flush-code-based-on-time",
   "--bytecode-old-time=150",
@@ -77,6 +78,8 @@ const all = [
   "operators",
   "sizing",
   "scale",
+  "helm",
+  "restart",
   "soak",
   "connections",
   "install",
@@ -108,6 +111,8 @@ const needsTestHost = [
   "operators",
   "sizing",
   "scale",
+  "helm",
+  "restart",
   "soak",
   "install",
   "build-to-pod",

@@ -5,14 +5,11 @@
  *
  *     npm run bench -- sizing [--quick] [--seconds 120]
  */
-import { existsSync, writeFileSync } from "node:fs";
-import { hostCgroups } from "#lab/cgroups.ts";
 import { labSummary } from "#lab/cluster.ts";
-import type { Lab } from "#lab/lab.ts";
 import { defaultDataDir } from "#lib/host/paths.ts";
 import { hasUpstream } from "../scripts/upstream.ts";
 import { benchOptions, logProgress } from "./datastore/options.ts";
-import { startLab } from "./lab/lab.ts";
+import { limitMemory, startLab } from "./lab/lab.ts";
 import { measureUpstream } from "./sizing/upstream.ts";
 import { measureAtScale } from "./sizing/workload.ts";
 import type { Usage } from "./sizing/workload.ts";
@@ -57,18 +54,6 @@ printTable(
   ["size", "processes", "resident, MB", "peak, MB", "CPU, % of a core"],
   rows,
 );
-
-function limitMemory(lab: Lab, limitMib: number): void {
-  for (const { name } of lab.hosts) {
-    const files = hostCgroups(lab.id, name).flatMap((path) => [
-      `${path}/memory.max`,
-      `${path}/memory.limit_in_bytes`,
-    ]);
-    const file = files.find((each) => existsSync(each));
-    if (file === undefined) throw new Error("this machine has no memory controller");
-    writeFileSync(file, String(limitMib << 20));
-  }
-}
 
 function cellsOf(usage: readonly Usage[], combine: (values: number[]) => number[]): string[] {
   return (["residentMb", "peakMb", "cpuPercent"] as const).map((key) =>

@@ -1,5 +1,7 @@
 /** Starts a three-node lab for a benchmark. `run.ts` provides a temporary test host that is removed on any exit. */
+import { existsSync, writeFileSync } from "node:fs";
 import { waitUntil } from "#lib/async/wait.ts";
+import { hostCgroups } from "#lab/cgroups.ts";
 import { labUp, trivetProgram } from "#lab/cluster.ts";
 import { conditionOf, readSnapshot, withApi } from "#lab/drill/cluster.ts";
 import { openLab } from "#lab/lab.ts";
@@ -12,6 +14,19 @@ export const launcher = new URL("../../trivet", import.meta.url).pathname;
 export async function startLab(options: Partial<LabOptions> = {}, trivet = launcher): Promise<Lab> {
   await labUp({ nodes: 3, ...options, program: trivetProgram([trivet]) });
   return openLab(options.dir);
+}
+
+/** Limits each host. The limit covers all its processes and its page cache. */
+export function limitMemory(lab: Lab, limitMib: number): void {
+  for (const { name } of lab.hosts) {
+    const files = hostCgroups(lab.id, name).flatMap((path) => [
+      `${path}/memory.max`,
+      `${path}/memory.limit_in_bytes`,
+    ]);
+    const file = files.find((each) => existsSync(each));
+    if (file === undefined) throw new Error("this machine has no memory controller");
+    writeFileSync(file, String(limitMib << 20));
+  }
 }
 
 export async function enableFencing(lab: Lab): Promise<void> {
