@@ -8,7 +8,7 @@ import { returnFreeMemory } from "./malloc.ts";
 /** Work on smaller values allocates enough on the heap to cause collections by itself. */
 const largeValueBytes = 256 << 10;
 /** A minor collection follows each time that this much has been counted. */
-const stepBytes = 2 << 20;
+const stepBytes = 1 << 20;
 const minGrowthBytes = 12 << 20;
 
 let countedBytes = 0;

@@ -27,7 +27,7 @@ test("the history keeps 1,024 to 2,047 events of objects of the usual size", () 
   assert.deepEqual([Math.min(...lengths), Math.max(...lengths)], [1024, 2047]);
 });
 
-test("the history keeps 8 to 16 MiB of large objects", () => {
-  const lengths = historyLengths(1_000_000, 40).slice(8);
-  assert.deepEqual([Math.min(...lengths), Math.max(...lengths)], [8, 17]);
+test("the history keeps 4 to 8 MiB of large objects", () => {
+  const lengths = historyLengths(1_000_000, 40).slice(10);
+  assert.deepEqual([Math.min(...lengths), Math.max(...lengths)], [4, 8]);
 });

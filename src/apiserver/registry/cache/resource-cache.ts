@@ -27,8 +27,8 @@ export interface CacheWatcher {
 
 /** Events kept per resource for watches that resume. Older ones are read from the backend. */
 const historyLimit = 1024;
-/** An event keeps the previous state of its object in memory. It counts once more for each multiple of this size. */
-const historyUnitBytes = 8 << 10;
+/** An event keeps the previous state of its object in memory. A large one counts once per this many bytes. */
+const historyUnitBytes = 4 << 10;
 
 export class ResourceCache {
   #codec: ObjectCodec;
@@ -228,5 +228,5 @@ export class ResourceCache {
 }
 
 function weightOf({ previous }: CacheEvent): number {
-  return 1 + Math.floor((previous?.item.length ?? 0) / historyUnitBytes);
+  return Math.max(1, Math.floor((previous?.item.length ?? 0) / historyUnitBytes));
 }
