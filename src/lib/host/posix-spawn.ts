@@ -5,6 +5,7 @@
 import { EventEmitter } from "node:events";
 import { constants } from "node:os";
 import { isMainThread } from "node:worker_threads";
+import { findExecutableIn } from "./paths.ts";
 
 interface SpawnOptions {
   env: NodeJS.ProcessEnv;
@@ -39,9 +40,11 @@ export function tryPosixSpawn(
   args: readonly string[],
   { env, stdio, cwd, uid, gid }: SpawnOptions,
 ): Child | undefined {
-  // Only the main thread receives SIGCHLD, and posix_spawnp searches this process's PATH.
-  if (!isMainThread || env["PATH"] !== process.env["PATH"] || (cwd ?? uid ?? gid) !== undefined)
-    return undefined;
+  // Only the main thread receives SIGCHLD.
+  if (!isMainThread || (cwd ?? uid ?? gid) !== undefined) return undefined;
+  // posix_spawnp would search this process's PATH instead of the child's.
+  const path = program.includes("/") ? program : findExecutableIn(env["PATH"]?.split(":") ?? [], program);
+  if (path === undefined) return undefined;
   const argv = [program, ...args];
   const variables = Object.entries(env).flatMap(([name, value]) =>
     value === undefined ? [] : `${name}=${value}`,
@@ -55,8 +58,7 @@ export function tryPosixSpawn(
   const hasStarted =
     stdio.every(
       (descriptor, target) => libc.posix_spawn_file_actions_adddup2(actions, descriptor, target) === 0,
-    ) &&
-    libc.posix_spawnp(pid, program, actions, attributes, stringArray(argv), stringArray(variables)) === 0;
+    ) && libc.posix_spawn(pid, path, actions, attributes, stringArray(argv), stringArray(variables)) === 0;
   libc.posix_spawn_file_actions_destroy(actions);
   return hasStarted ? new SpawnedChild(pid[0]!) : undefined;
 }
@@ -107,7 +109,7 @@ function stringArray(texts: readonly string[]): Buffer {
 
 function load() {
   const { functions: libc } = process.getBuiltinModule("node:ffi").dlopen(null, {
-    posix_spawnp: {
+    posix_spawn: {
       arguments: ["pointer", "string", "pointer", "pointer", "pointer", "pointer"],
       return: "int32",
     },

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
 import { inspect } from "node:util";
@@ -108,6 +109,19 @@ test("a process receives its arguments and environment, and no ignored or blocke
   assert.equal((await execute("echo", ["cut\0off"])).failure?.kind, "start");
   assert.equal((await execute("echo", [], { env: { PATH: "/nonexistent" } })).failure?.kind, "not-found");
   assert.match(await run("cat", ["/proc/self/status"]), /^SigBlk:\s0+\nSigIgn:\s0+$/m);
+});
+
+test("a program is started from its own PATH without a fork", async (t) => {
+  let forks = 0;
+  const countFork = () => void forks++;
+  subscribe("child_process", countFork);
+  t.after(() => unsubscribe("child_process", countFork));
+  const env = { PATH: "/nonexistent:/usr/bin:/bin" };
+  assert.equal(await run("sh", ["-c", 'echo "$0 $PATH"'], { env }), `sh ${env.PATH}\n`);
+  assert.equal(forks, 0);
+  // Only Node's spawn can change the directory.
+  await run("true", [], { env, cwd: "/" });
+  assert.equal(forks, 1);
 });
 
 test("processes that end together each report their own exit code", async () => {
