@@ -33,7 +33,7 @@ import type { PodWorkers } from "./pod/workers.ts";
 import { ProbeManager } from "./probes/probe-manager.ts";
 import { createNodePuller } from "./pulls/node-puller.ts";
 import { ReferenceCache } from "./references.ts";
-import { Semaphore } from "#lib/async/semaphore.ts";
+import { StartLimit } from "./start-limit.ts";
 import { AgentMeter } from "./stats/meter.ts";
 import { TokenManager } from "./tokens.ts";
 import type { Service } from "./types.ts";
@@ -114,7 +114,7 @@ export function composeContext(core: AgentCore, options: AgentOptions, owner: Co
         recordContainerEvent(core, pod, name, { type: "Warning", reason, message }),
     }),
     cgroups: new Cgroups(options.cgroupParent ?? podsCgroup),
-    startLimit: new Semaphore(4),
+    startLimit: new StartLimit(),
     fencing: options.fencing,
     rediscoverRuntimes: options.rediscoverRuntimes,
     cni: options.cni,

@@ -90,7 +90,7 @@ export async function startContainer(context: AgentContext, input: StartInput): 
       retryMs,
     );
   });
-  const id = await context.startLimit.use(async () => {
+  const id = await context.startLimit.forContainer(async () => {
     const created = await create(context, input, config, event);
     // Nothing may be awaited between this check and the start.
     if (context.fencing?.permit(pod) === false)

@@ -17,7 +17,7 @@ import type { NodeFacts } from "./plan/field-ref.ts";
 import type { Admission } from "./pod/admission.ts";
 import type { ProbeManager } from "./probes/probe-manager.ts";
 import type { ReferenceCache } from "./references.ts";
-import type { Semaphore } from "#lib/async/semaphore.ts";
+import type { StartLimit } from "./start-limit.ts";
 import type { AgentMeter } from "./stats/meter.ts";
 import type { TokenManager } from "./tokens.ts";
 import type { AnyContainer, Pod, Service } from "./types.ts";
@@ -65,8 +65,7 @@ export interface AgentContext {
   services(): Service[];
   /** True once the Service informer has synced, so that Service environment variables are complete. */
   servicesSynced(): boolean;
-  /** Limits how many sandboxes and containers are started concurrently. */
-  startLimit: Semaphore;
+  startLimit: StartLimit;
 }
 
 /** What the node knows about its CNI configuration beyond the runtime, which accepts any network that it finds. */

@@ -161,7 +161,7 @@ async function createSandbox(
       cgroups.create(pod, context.settings.current.podPidsLimit, hasExclusiveCpus ? 0 : cpuPeriodUs),
     );
     await cgroups.limitHugePages(pod, await hugePagesFor(context, pod));
-    return await startLimit.use(async () => {
+    return await startLimit.forSandbox(async () => {
       // The pod may have waited for its volumes for minutes since the first check.
       await context.cni?.prepareSandbox(pod.spec);
       return runtime.runSandbox(config, handler);
