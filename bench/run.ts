@@ -4,13 +4,14 @@
  * `--runs N` repeats each benchmark, and then prints the medians of its tables.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
  * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
- * `snapshot`, `sizing`, `scale`, `helm`, `restart` and `soak`, which takes three hours.
+ * `snapshot`, `pod-start`, `api-writes`, `sizing`, `scale`, `helm`, `restart` and `soak`, which takes three hours.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
 import { cpus, release, tmpdir } from "node:os";
 import { parseArgs } from "node:util";
 import { interruptedExitCode, runOnTestHost } from "../scripts/test-host.ts";
+import { upstreamPrograms } from "../scripts/upstream.ts";
 import { medianTables } from "./runs.ts";
 import { printTable, tablesVariable } from "./table.ts";
 import type { Table } from "./table.ts";
@@ -58,6 +59,8 @@ const defaults = [
   "test-cluster",
   "upgrade",
 ];
+/** These cannot run without their peer, so it is downloaded if necessary. */
+const needsUpstream = ["pod-start", "api-writes"];
 const all = [
   ...defaults,
   "migrate",
@@ -67,6 +70,7 @@ const all = [
   "addresses",
   "mdns",
   "agent",
+  ...needsUpstream,
   "reboot",
   "snapshot",
   "services",
@@ -101,6 +105,7 @@ const needsTestHost = [
   "addresses",
   "mdns",
   "agent",
+  ...needsUpstream,
   "reboot",
   "services",
   "dns",
@@ -182,6 +187,7 @@ async function run(name: string, args: string[]): Promise<number | null> {
   }
   // Download first, because the test host has no external network.
   if (name === "install") await import("../e2e/setup/install-clean-roots.ts");
+  if (needsUpstream.includes(name) && !upstreamPrograms.isInstalled) await upstreamPrograms.install();
   return runOnTestHost([process.execPath, ...args]);
 }
 

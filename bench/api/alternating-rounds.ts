@@ -23,18 +23,19 @@ export interface Series extends Metric {
   cpuMsPerRequest: number;
 }
 
-/** Returns one series per metric for each server. */
+/** Returns one series per metric for each server. `setUp` runs once on each server, before the first workload. */
 export async function runAlternating(
   targets: readonly TargetServer[],
   { objects, rounds }: { objects: number; rounds: number },
   workloads: readonly Workload[] = apiWorkloads(objects),
+  setUp: (connections: Connections, objects: number) => Promise<unknown> = prepare,
 ): Promise<Series[][]> {
   const servers = targets.map(({ credentials, pids }) => ({
     connections: new Connections(credentials),
     pids,
     series: [] as Series[],
   }));
-  for (const { connections } of servers) await prepare(connections, objects);
+  for (const { connections } of servers) await setUp(connections, objects);
   for (const [index, workload] of workloads.entries()) {
     logProgress(workload.metrics[0]!.label);
     using _busyLoops = startBusyLoops(workload);
@@ -63,12 +64,12 @@ export function formatMedian({ rounds, unit }: Series): string {
 }
 
 /** Formats the speedup over the baseline as the median of the rounds, with the minimum and maximum. */
-export function formatSpeedup(subject: Series, baseline: Series): string {
+export function formatSpeedup(subject: Series, baseline: Series, digits = 1): string {
   const ratios = subject.rounds.map((value, round) =>
     subject.unit === "ms" ? baseline.rounds[round]! / value : value / baseline.rounds[round]!,
   );
   const [middle, min, max] = [median(ratios), Math.min(...ratios), Math.max(...ratios)];
-  return `${middle.toFixed(1)} (${min.toFixed(1)} to ${max.toFixed(1)})`;
+  return `${middle.toFixed(digits)} (${min.toFixed(digits)} to ${max.toFixed(digits)})`;
 }
 
 /** Starts one busy loop per core if the workload requires it. The loops exit with this process. */
