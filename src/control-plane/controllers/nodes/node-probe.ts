@@ -2,8 +2,7 @@
  * Probes a reachable host whose kubelet has stopped reporting, to find out what still runs on it. The leader connects
  * to the kubelet's port and to the pods. A pod counts as running if the result is inconclusive.
  */
-import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
-import { matchesSelectorMap } from "#kube/kinds/label-selector.ts";
+import { matchesLabelSelector, matchesSelectorMap } from "#kube/kinds/label-selector.ts";
 import { networkPolicies, services } from "#kube/kinds/resources.ts";
 import type { Node, Pod } from "#kube/kinds/resources.ts";
 import { probePorts } from "../controller.ts";
