@@ -15,13 +15,11 @@ import { assertAllPassed } from "./replay/report.ts";
 
 /** Applies the changes from 1.34 (the upstream binaries) to 1.36 that no feature gate enables. */
 function adjustToTrivetVersion(outcome: string): string {
-  return (
-    outcome
-      .replaceAll(/"[a-z](?=\w+ (?:Pod|Claim) [^"]* in StatefulSet )/g, (first) => first.toUpperCase())
-      .replaceAll(/had untolerated taint \{[^}]*\}/g, "had untolerated taint(s)")
-      // In 1.36, a suspended Job has no startTime.
-      .replaceAll(/("status":"True","type":"Suspended"\}[^{}]*?)\s*"startTime": ?"\{time\}",/g, "$1")
-  );
+  return outcome
+    .replaceAll(/"[a-z](?=\w+ (?:Pod|Claim) [^"]* in StatefulSet )/g, (first) => first.toUpperCase())
+    .replaceAll(/had untolerated taint \{[^}]*\}/g, "had untolerated taint(s)")
+    // In 1.36, a suspended Job has no startTime.
+    .replaceAll(/("status":"True","type":"Suspended"\}[^{}]*?)\s*"startTime": ?"\{time\}",/g, "$1");
 }
 
 enterLoopbackNamespace();

@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { networkInterfaces } from "node:os";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { objectKey } from "#kube/client/object-store.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -105,7 +105,7 @@ function policyProperty(family: IpFamily) {
   });
   const writer = newWriter();
 
-  return fc.asyncProperty(listOf(draft, 5), async (drafts) => {
+  return fc.property(listOf(draft, 5), async (drafts) => {
     const policies = drafts.map(
       ({ namespace, podSelector, egress: rules, isCorrupt }, index): NetworkPolicy => ({
         metadata: { uid: "1", namespace, name: `${index}.x-y` },
@@ -193,7 +193,7 @@ function serviceProperty(family: IpFamily) {
   const table = new ServiceTable(family);
   const { applier, quarantine } = newWriter();
 
-  return fc.asyncProperty(listOf(draft, keys.length), async (drafts) => {
+  return fc.property(listOf(draft, keys.length), async (drafts) => {
     const objects = drafts.map(
       (
         { targetPort, backends, isCorrupt, isWide, externalIPs, sessionAffinity },

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmdirSync, statSync, symlinkSync
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { replaceDeviceFilter } from "#node/host-devices/host/device-filter.ts";
 import type { Pod } from "#node/kubelet/types.ts";
 import { callKubelet } from "#node/resource-managers/plugins.test-support.ts";
@@ -218,7 +218,7 @@ describe("a node's hardware", { skip: missingContainers }, () => {
       minor: optional(3, 5, 7),
       access: fc.constantFrom("r", "w", "m", "rw", "rwm"),
     });
-    const property = fc.asyncProperty(fc.array(rule, { maxLength: 6 }), async (rules) => {
+    const property = fc.property(fc.array(rule, { maxLength: 6 }), async (rules) => {
       replaceDeviceFilter(directory, rules);
       const expected = attempts.map((attempt) =>
         rules.some(

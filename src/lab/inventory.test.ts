@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { firstFreeSubnet } from "./inventory.ts";
 import { initialLabState } from "./layout.ts";
 
-test("labs never share a subnet in either IP family, whichever labs were removed", () => {
+test("labs never share a subnet in either IP family, whichever labs were removed", async () => {
   const step = fc.record({ family: fc.constantFrom("IPv4", "IPv6"), removed: fc.nat(20) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 30 }), (steps) => {
       const labs: { subnet: string; stored: string }[] = [];
       for (const { family, removed } of steps) {

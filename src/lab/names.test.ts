@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { dirname, resolve } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { defaultLabDir, isLabName, labCommand, labDirOf, labNameOf, namedLabsDir } from "./names.ts";
 
-test("a name is rejected, or has a directory of its own that needs no quoting", () => {
+test("a name is rejected, or has a directory of its own that needs no quoting", async () => {
   const names = fc.string({ unit: fc.constantFrom(..."ab0-./'A \n".split("")), maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(names, (name) => {
       if (!isLabName(name)) return assert.throws(() => labDirOf(name), /is not a valid lab name/);
       assert.equal(dirname(resolve(labDirOf(name))), namedLabsDir);

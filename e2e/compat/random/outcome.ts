@@ -191,18 +191,16 @@ class Masks {
   }
 
   apply(json: string): string {
-    return (
-      json
-        .replace(/(?<=["/])[\w.-]{8,}/g, (text) => this.#identities.get(text) ?? text)
-        .replace(this.#pattern, (hash) => this.#hashes.get(hash)!)
-        .replace(namespacePattern, "$$NS")
-        .replace(/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "{uid}")
-        .replace(/\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)/g, "{time}")
-        .replace(/\b10\.\d+\.\d+\.\d+/g, "{ip}")
-        .replace(/csi-[0-9a-f]{64}/g, "csi-{digest}")
-        // How much of a long name is kept depends on the length of the hash.
-        .replace(/x{230,}(?=-\{hash)/g, "{shortened}")
-        .replace(/x{20,}/g, (run) => `{${run.length}x}`)
-    );
+    return json
+      .replace(/(?<=["/])[\w.-]{8,}/g, (text) => this.#identities.get(text) ?? text)
+      .replace(this.#pattern, (hash) => this.#hashes.get(hash)!)
+      .replace(namespacePattern, "$$NS")
+      .replace(/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "{uid}")
+      .replace(/\d{4}-\d\d-\d\dT[\d:.]+(?:Z|[+-]\d\d:\d\d)/g, "{time}")
+      .replace(/\b10\.\d+\.\d+\.\d+/g, "{ip}")
+      .replace(/csi-[0-9a-f]{64}/g, "csi-{digest}")
+      // How much of a long name is kept depends on the length of the hash.
+      .replace(/x{230,}(?=-\{hash)/g, "{shortened}")
+      .replace(/x{20,}/g, (run) => `{${run.length}x}`);
   }
 }

@@ -22,23 +22,21 @@ export function normalizeResponse({ status, warnings, body }: ServerResponse, se
     if (/nodePort$/i.test(key) && !sent.includes(String(value))) return "allocated";
     if (typeof value === "string" && value.startsWith("10.96.") && !sent.includes(value)) return "allocated";
     if (typeof value === "string")
-      return (
-        normalizeWording(value)
-          .replace(/kube-api-access-[a-z0-9]{5}/g, "kube-api-access-x")
-          .replace(/0xc[0-9a-f]+/g, "POINTER")
-          // This CEL type name is derived from the current time.
-          .replace(/\bselfType\d+/g, "selfType")
-          // Errors show Go's internal form of a quantity, which depends on whether it was parsed or computed.
-          .replace(/resource\.Quantity\{i:.*?\}, d:.*?\}, s:".*?", Format:".*?"/g, "resource.Quantity{")
-          .replaceAll('{s: "0", Format: "DecimalSI"}', "{}")
-          .replace(/Time:(time\.Date\(.*?\)|<nil>)/g, "Time:TIME")
-          .replaceAll("\u00a0", " ")
-          .replace(/X509SHA256=[0-9a-f]{64}/, "X509SHA256=HASH")
-          // kube-apiserver chooses randomly at startup which of two equal elements its diffs mark as added.
-          .replace(/\n {2}core\.[^]*/, (difference) => difference.split("\n").sort().join("\n"))
-          .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
-          .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) => (isRecent(time) ? "now" : time))
-      );
+      return normalizeWording(value)
+        .replace(/kube-api-access-[a-z0-9]{5}/g, "kube-api-access-x")
+        .replace(/0xc[0-9a-f]+/g, "POINTER")
+        // This CEL type name is derived from the current time.
+        .replace(/\bselfType\d+/g, "selfType")
+        // Errors show Go's internal form of a quantity, which depends on whether it was parsed or computed.
+        .replace(/resource\.Quantity\{i:.*?\}, d:.*?\}, s:".*?", Format:".*?"/g, "resource.Quantity{")
+        .replaceAll('{s: "0", Format: "DecimalSI"}', "{}")
+        .replace(/Time:(time\.Date\(.*?\)|<nil>)/g, "Time:TIME")
+        .replaceAll("\u00a0", " ")
+        .replace(/X509SHA256=[0-9a-f]{64}/, "X509SHA256=HASH")
+        // kube-apiserver chooses randomly at startup which of two equal elements its diffs mark as added.
+        .replace(/\n {2}core\.[^]*/, (difference) => difference.split("\n").sort().join("\n"))
+        .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
+        .replace(/\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) => (isRecent(time) ? "now" : time));
     if (key === "causes" && Array.isArray(value)) return distinctCauses(value);
     // The order of field managers depends on the second in which they wrote.
     if (key === "managedFields" && Array.isArray(value))

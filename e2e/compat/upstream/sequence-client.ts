@@ -222,34 +222,32 @@ export class SequenceClient {
       const value = key.split(" ")[1]!;
       if (value.length > 10) text = text.replaceAll(value, alias);
     }
-    return (
-      normalizeWording(withoutAddedFields(this.#kind, text))
-        .replaceAll(this.#namespace, "NAMESPACE")
-        .replace(/20[23]\d-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) =>
-          time.startsWith("2024-01-01") ? time : "TIME",
-        )
-        .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
-        .replace(/kube-api-access-[a-z0-9]{5}/g, "kube-api-access-x")
-        .replace(/10\.96\.\d+\.\d+/g, "ADDRESS")
-        .replace(/0xc[0-9a-f]+/g, "POINTER")
-        // kube-apiserver reports this error twice, because the copies contain different pointers.
-        .replace(/(spec: Invalid value: field\.Path\{[^}]*\}: [^,]*, )\1/g, "$1")
-        .replace(/X509SHA256=[0-9a-f]{64}/g, "X509SHA256=HASH")
-        // Errors show Go's internal form of a quantity, which depends on whether it was parsed or computed.
-        .replace(/resource\.Quantity\{i:.*?\}, d:.*?\}, s:(\\*").*?\1, Format:\1.*?\1\}/g, "QUANTITY")
-        // The field that is reported depends on Go's map iteration order.
-        .replace(/\S+: field not declared in schema/g, "PLACE: field not declared in schema")
-        .replace(/(precondition|record) \(\d+\)/g, "$1 (N)")
-        // Errors can quote managed fields, whose order depends on timing.
-        .replace(/managedFields\\+":\[\{.*?\}\]/g, "MANAGERS")
-        .replace(/eyJ2[\w-]+/g, "CONTINUE")
-        .replace(/(resourceVersion\\*":\\*")\d+/g, "$1N")
-        .replaceAll("\u00a0", " ")
-        // The number of context lines in kube-apiserver's pod spec diffs is not stable.
-        .replace(/core\.PodSpec\{.*?\\n\s+\}(?=\\n|")/g, "PODSPEC")
-        .replace(/"\d+s"/g, '"AGE"')
-        .replace(/resourceVersion: "\d+"/g, "resourceVersion: N")
-    );
+    return normalizeWording(withoutAddedFields(this.#kind, text))
+      .replaceAll(this.#namespace, "NAMESPACE")
+      .replace(/20[23]\d-\d\d-\d\dT\d\d:\d\d:\d\dZ/g, (time) =>
+        time.startsWith("2024-01-01") ? time : "TIME",
+      )
+      .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
+      .replace(/kube-api-access-[a-z0-9]{5}/g, "kube-api-access-x")
+      .replace(/10\.96\.\d+\.\d+/g, "ADDRESS")
+      .replace(/0xc[0-9a-f]+/g, "POINTER")
+      // kube-apiserver reports this error twice, because the copies contain different pointers.
+      .replace(/(spec: Invalid value: field\.Path\{[^}]*\}: [^,]*, )\1/g, "$1")
+      .replace(/X509SHA256=[0-9a-f]{64}/g, "X509SHA256=HASH")
+      // Errors show Go's internal form of a quantity, which depends on whether it was parsed or computed.
+      .replace(/resource\.Quantity\{i:.*?\}, d:.*?\}, s:(\\*").*?\1, Format:\1.*?\1\}/g, "QUANTITY")
+      // The field that is reported depends on Go's map iteration order.
+      .replace(/\S+: field not declared in schema/g, "PLACE: field not declared in schema")
+      .replace(/(precondition|record) \(\d+\)/g, "$1 (N)")
+      // Errors can quote managed fields, whose order depends on timing.
+      .replace(/managedFields\\+":\[\{.*?\}\]/g, "MANAGERS")
+      .replace(/eyJ2[\w-]+/g, "CONTINUE")
+      .replace(/(resourceVersion\\*":\\*")\d+/g, "$1N")
+      .replaceAll("\u00a0", " ")
+      // The number of context lines in kube-apiserver's pod spec diffs is not stable.
+      .replace(/core\.PodSpec\{.*?\\n\s+\}(?=\\n|")/g, "PODSPEC")
+      .replace(/"\d+s"/g, '"AGE"')
+      .replace(/resourceVersion: "\d+"/g, "resourceVersion: N");
   }
 }
 

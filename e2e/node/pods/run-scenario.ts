@@ -125,20 +125,18 @@ function outcomeOf(
 }
 
 function normalize(text: string): string {
-  return (
-    text
-      .replace(/^2\d{3}-.*Z$/, "TIME")
-      .replace(/[0-9a-f]{64}/g, "HASH")
-      .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
-      .replace(/10\.199\.78\.\d+/g, "POD-IP")
-      .replace(/^back-off \w+/, "back-off WAIT")
-      .replace(/capacity: \d+/, "capacity: ALL")
-      .replace(/used: \d+/, "used: SOME")
-      .replace(/usage \(\d+\)/g, "usage (SOME)")
-      // The recorded kubelet uses older wording for these events.
-      .replace(/(Created|Started) container:? \S+$/, (_, verb: string) => `Container ${verb.toLowerCase()}`)
-      .replace(/already present on machine$/, "$& and can be accessed by the pod")
-      // These messages come from containerd and runc, and depend on their versions.
-      .replace(/failed to (create containerd|exec in container|generate).*/s, "RUNTIME'S WORDS")
-  );
+  return text
+    .replace(/^2\d{3}-.*Z$/, "TIME")
+    .replace(/[0-9a-f]{64}/g, "HASH")
+    .replace(/[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g, "UID")
+    .replace(/10\.199\.78\.\d+/g, "POD-IP")
+    .replace(/^back-off \w+/, "back-off WAIT")
+    .replace(/capacity: \d+/, "capacity: ALL")
+    .replace(/used: \d+/, "used: SOME")
+    .replace(/usage \(\d+\)/g, "usage (SOME)")
+    // The recorded kubelet uses older wording for these events.
+    .replace(/(Created|Started) container:? \S+$/, (_, verb: string) => `Container ${verb.toLowerCase()}`)
+    .replace(/already present on machine$/, "$& and can be accessed by the pod")
+    // These messages come from containerd and runc, and depend on their versions.
+    .replace(/failed to (create containerd|exec in container|generate).*/s, "RUNTIME'S WORDS");
 }

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { selectsUsb } from "#kube/kinds/node/host-device.ts";
 import type { HostDeviceSpec } from "#kube/kinds/node/host-device.ts";
 import { declarationOf, nameFor } from "./declarations.ts";
 import type { NodeDevice } from "./inventory.ts";
 
-test("a proposed HostDevice selects its device and no other", () => {
+test("a proposed HostDevice selects its device and no other", async () => {
   const usb = fc.record(
     {
       vendor: fc.constant("0403"),
@@ -19,7 +19,7 @@ test("a proposed HostDevice selects its device and no other", () => {
     { requiredKeys: ["vendor", "product", "subsystem", "interface", "index"] },
   );
   const device = fc.record({ node: fc.constantFrom("a", "b"), usb }, { requiredKeys: ["node"] });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(device), (list) => {
       const all = list.map((each, index): NodeDevice => ({ ...each, path: `/dev/x${index}`, pods: [] }));
       for (const wanted of all) {
@@ -35,8 +35,8 @@ test("a proposed HostDevice selects its device and no other", () => {
   );
 });
 
-test("a proposed name is valid and free, whatever the device calls itself", () => {
-  fc.assert(
+test("a proposed name is valid and free, whatever the device calls itself", async () => {
+  await fc.assert(
     fc.property(fc.string({ maxLength: 200, size: "max" }), (description) => {
       const device = { node: "a", path: "/dev/ttyUSB0", description, pods: [] };
       const first = nameFor(device, new Set());

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { extendHistory, judgeVersion } from "./versions.ts";
 
-test("nodes with different copies never fight: once each has seen its copy, no restart writes", () => {
+test("nodes with different copies never fight: once each has seen its copy, no restart writes", async () => {
   const edit = fc.record({ node: fc.nat(2), version: fc.nat(60).map(String) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(edit, { maxLength: 150, size: "max" }), (edits) => {
       let history: string[] = [];
       const copies = new Map<number, string>();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { reportAnnotation, tableAnnotation, tableOf } from "#kube/contracts/mdns.ts";
 import type { NodeReport } from "#kube/contracts/mdns.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -129,9 +129,9 @@ test("the nodes' conflicts and errors are reported", () => {
   assert.match(plan([node({ devices: [] })]).errors.join(), /^no node has/);
 });
 
-test("no namespace can make the table invalid or too large, or displace another's name", () => {
+test("no namespace can make the table invalid or too large, or displace another's name", async () => {
   const many = Array.from({ length: 3000 }, (_, index) => `name-${index}.local`).join();
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(fc.string(), fc.string({ unit: "binary" })),
       fc.array(fc.oneof(fc.ipV6(), fc.string())),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { podIn, requestIn, serviceIn } from "./objects.test-support.ts";
 import { reviewRequest } from "./review.ts";
 import type { RequestContext, Verdict } from "./review.ts";
@@ -107,7 +107,7 @@ function ownersOf(name: string, clusterDomain: string): string[] {
   return ["outside", ...namespaceOf(name), ...namespaceOf(`${name}.other`)];
 }
 
-test("a pod never gets a name of another namespace, of the API server, or of an external host", () => {
+test("a pod never gets a name of another namespace, of the API server, or of an external host", async () => {
   const label = fc.constantFrom("default", "kubernetes", "example", "com", "svc", "cluster", "local", "pod");
   const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined, freq: 3 });
   const scenario = fc.record({
@@ -127,7 +127,7 @@ test("a pod never gets a name of another namespace, of the API server, or of an 
     ),
   });
   let checkedNames = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(scenario, ({ namespace, hostname, subdomain, clusterDomain, annotation, ...rest }) => {
       const services = rest.services.map(({ name, type, externalName, ...each }, index) =>
         serviceIn(index % 2 ? (each.namespace ?? namespace) : namespace, name, { type, externalName }),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exactNumber } from "#lib/base/exact-json.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import { anyBytes, fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { messageFields } from "#kube/kinds/protobuf.ts";
@@ -20,7 +20,7 @@ const anyField = fc
   .tuple(fc.integer({ min: 1, max: 3 }), fc.constantFrom("i", "s", "y"))
   .chain(([number, type]) => valueOf(number, type, 0));
 
-test("any message decodes to plain JSON or is a bad request", () => {
+test("any message decodes to plain JSON or is a bad request", async () => {
   const names = [...schemaNames].filter((name) => messageFields(name) !== undefined);
   const input = fc
     .oneof(
@@ -28,17 +28,17 @@ test("any message decodes to plain JSON or is a bad request", () => {
       { weight: 1, arbitrary: fc.constant(jsonSchemaProps) },
     )
     .chain((name) => fc.tuple(fc.constant(name), fc.oneof(messageOf(name, 3), mutated(messageOf(name, 3)))));
-  fc.assert(
+  await fc.assert(
     fc.property(input, ([name, raw]) => check(name, new WireWriter().bytes(2, raw).finish())),
     fuzzOptions(2000),
   );
 });
 
-test("any envelope decodes to plain JSON or is a bad request", () => {
+test("any envelope decodes to plain JSON or is a bad request", async () => {
   const name = "io.k8s.api.coordination.v1.Lease";
   const type = new WireWriter().string(1, "coordination.k8s.io/v1").string(2, "Lease").finish();
   const envelope = messageOf(name, 3).map((raw) => new WireWriter().bytes(1, type).bytes(2, raw).finish());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(mutated(envelope), anyBytes), (bytes) => check(name, bytes)),
     fuzzOptions(500),
   );

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { ApiServer } from "./server.ts";
 import { testServer } from "./server.test-support.ts";
@@ -145,7 +145,7 @@ const objectPath = (path: string, object: { metadata?: { name?: string } }): str
 
 test("mutated objects cause no internal error on create or update", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       request,
       mutationLists,
       fc.constantFrom("POST", "PUT"),
@@ -167,7 +167,7 @@ const patchTypes = [
 
 test("mutated objects cause no internal error as patches", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       request,
       mutationLists,
       fc.constantFrom(...patchTypes),
@@ -190,7 +190,7 @@ test("random JSON patches cause no internal error", async () => {
     value: mutation.map(({ value }) => value),
   });
   await fc.assert(
-    fc.asyncProperty(request, fc.array(operation, { maxLength: 4 }), async ({ path, object }, operations) => {
+    fc.property(request, fc.array(operation, { maxLength: 4 }), async ({ path, object }, operations) => {
       const pointers = pointersIn(object, "");
       const pointer = (at: number): string => pointers[at % pointers.length] ?? "";
       const patch = operations.map(({ op, at, to, value }) => ({
@@ -256,7 +256,7 @@ const edit = fc.record({
 
 test("corrupt JSON and YAML cause no internal error", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       request,
       fc.array(edit, { minLength: 1, maxLength: 4 }),
       fc.constantFrom("application/json", "application/yaml"),
@@ -279,7 +279,7 @@ test("corrupt protobuf causes no internal error", async () => {
     hasProtobufForm(object.apiVersion ?? "", object.kind ?? ""),
   );
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...encodable),
       fc.array(bytes, { minLength: 1, maxLength: 4 }),
       async ({ path, object }, edits) => {
@@ -333,7 +333,7 @@ test("random selectors and list options cause no internal error", async () => {
   const more = ["timeoutSeconds", "sendInitialEvents", "allowWatchBookmarks", "includeObject", "pretty"];
   const query = fc.dictionary(fc.constantFrom(...names, ...more), text, { minKeys: 1, maxKeys: 3 });
   await fc.assert(
-    fc.asyncProperty(request, query, async ({ path }, parameters) => {
+    fc.property(request, query, async ({ path }, parameters) => {
       await assertHandled("GET", `${path}?${new URLSearchParams(parameters).toString()}`, "", "");
     }),
     { numRuns: runs * 3 },
@@ -347,7 +347,7 @@ test("mutated continue tokens cause no internal error", async () => {
   };
   const token = JSON.parse(Buffer.from(page.metadata.continue, "base64url").toString()) as object;
   await fc.assert(
-    fc.asyncProperty(mutationLists, async (mutations) => {
+    fc.property(mutationLists, async (mutations) => {
       const forged = Buffer.from(mutate(token, mutations)).toString("base64url");
       await assertHandled("GET", `${path}?limit=1&continue=${forged}`, "", "");
     }),

@@ -1,7 +1,7 @@
 /** Checks that malformed requests get the right status code and do not harm the server. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { ApiServer } from "./server.ts";
@@ -282,7 +282,7 @@ test("random bodies cause no internal error", async () => {
     .uint8Array({ maxLength: 200 })
     .map((bytes) => Buffer.concat([Buffer.from("k8s\0"), bytes]));
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom("POST", "PUT", "PATCH", "DELETE"),
       fc.constantFrom(...targets),
       fc.constantFrom(...types),

@@ -1,7 +1,7 @@
 /** Tests what `trivet status` advises and `trivet recover` allows on a node without a leader, in generated clusters. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { judgeQuorum } from "#cluster/recovery/quorum.ts";
 import { planRecovery } from "#cluster/recovery/recovery.ts";
 import type { Survey } from "#cluster/recovery/recovery.ts";
@@ -31,7 +31,7 @@ type World = typeof worlds extends fc.Arbitrary<infer T> ? T : never;
 
 test("recovery is advised only without a quorum, and refused while a reachable member has one", async () => {
   const verdicts = new Set<string>();
-  const property = fc.asyncProperty(worlds, async (world) => {
+  const property = fc.property(worlds, async (world) => {
     fc.pre(!hasLeader(world, 0));
     const asked: number[] = [];
     const responses = await surveyMembers(surveyOf(world, 0), async ({ name }) => {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { planFirstBoot } from "./first-boot.ts";
 import type { FounderState } from "./first-boot.ts";
 
@@ -59,8 +59,8 @@ const event = fc.record({
   lost: fc.oneof(fc.constant(0), fc.nat(31)),
 });
 
-test("founders form one cluster in any order, whatever is slow, cut off, powered off or replaced", () => {
-  fc.assert(
+test("founders form one cluster in any order, whatever is slow, cut off, powered off or replaced", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 5 }),
       fc.array(event, { maxLength: 200, size: "max" }),

@@ -1,7 +1,7 @@
 /** Whatever happens to a cluster, it never understates what a machine has held, and never takes one machine for another. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createRequest } from "#cluster/pki/certificates.ts";
 import { recordLockOuts } from "#cluster/pki/machine-records.ts";
 import { machinePrefix } from "#cluster/pki/machines.ts";
@@ -32,31 +32,28 @@ test("no sequence of events makes the cluster understate what a machine has held
     "upgrade",
   ] as const;
   await fc.assert(
-    fc.asyncProperty(
-      fc.array(fc.constantFrom(...events), { minLength: 4, maxLength: 8 }),
-      async (sequence) => {
-        const cluster = await setUp();
-        const history: NodeRole[] = [];
-        for (const event of sequence) {
-          if (event === "remove") await cluster.remove().catch(ignore(/^Error: 404/));
-          else if (event === "remove through 0.4.0") await cluster.removeWithoutRecord();
-          else if (event === "recover") cluster.members.length = 1;
-          else if (event === "delete Node") cluster.state.nodes = [];
-          else if (event === "restart") await backfillMachines(cluster.options);
-          else if (event === "upgrade") await writeStored(cluster.backend, `${machinePrefix}n2`, undefined);
-          else await cluster.join(event).then(() => history.push(event), ignore(/^Error: 409/));
-          const machines = await cluster.machines();
-          assert.ok(machines.length > 0 || history.length === 0, "a machine was forgotten");
-          const held = machines.at(-1)?.held ?? "control-plane";
-          assert.ok(
-            held === "control-plane" || history.every((role) => role === held),
-            `${held} after ${history.join()}`,
-          );
-          const participant = (await cluster.participants()).find(({ name }) => name === "n2");
-          assert.equal(participant?.role ?? history.at(-1), history.at(-1));
-        }
-      },
-    ),
+    fc.property(fc.array(fc.constantFrom(...events), { minLength: 4, maxLength: 8 }), async (sequence) => {
+      const cluster = await setUp();
+      const history: NodeRole[] = [];
+      for (const event of sequence) {
+        if (event === "remove") await cluster.remove().catch(ignore(/^Error: 404/));
+        else if (event === "remove through 0.4.0") await cluster.removeWithoutRecord();
+        else if (event === "recover") cluster.members.length = 1;
+        else if (event === "delete Node") cluster.state.nodes = [];
+        else if (event === "restart") await backfillMachines(cluster.options);
+        else if (event === "upgrade") await writeStored(cluster.backend, `${machinePrefix}n2`, undefined);
+        else await cluster.join(event).then(() => history.push(event), ignore(/^Error: 409/));
+        const machines = await cluster.machines();
+        assert.ok(machines.length > 0 || history.length === 0, "a machine was forgotten");
+        const held = machines.at(-1)?.held ?? "control-plane";
+        assert.ok(
+          held === "control-plane" || history.every((role) => role === held),
+          `${held} after ${history.join()}`,
+        );
+        const participant = (await cluster.participants()).find(({ name }) => name === "n2");
+        assert.equal(participant?.role ?? history.at(-1), history.at(-1));
+      }
+    }),
     {
       seed: 1,
       numRuns: 40,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type {
   CapacityRequestPolicy,
   Device,
@@ -164,7 +164,7 @@ test("a taint must be tolerated, unless its effect is None", () => {
   assert.equal(tainted("None").allocate(one), "a=d0");
 });
 
-test("a rule bars exactly the devices that its selector matches, until it is deleted", () => {
+test("a rule bars exactly the devices that its selector matches, until it is deleted", async () => {
   const fields = {
     driver: fc.constantFrom(driver, "other.io"),
     pool: fc.constantFrom("pool", "b"),
@@ -172,7 +172,7 @@ test("a rule bars exactly the devices that its selector matches, until it is del
   };
   const selector = fc.option(fc.record(fields, { requiredKeys: [] }));
   const effects = fc.constantFrom("None", "NoSchedule", "NoExecute", "Unknown");
-  fc.assert(
+  await fc.assert(
     fc.property(selector, effects, (deviceSelector, effect) => {
       const cluster = new Cluster(onNuma(0));
       const spec = { ...(deviceSelector && { deviceSelector }), taint: { key: "bad", effect } };
@@ -239,11 +239,11 @@ test("a negative default is not allocated, and a stored negative share frees no 
   assert.equal(cluster.allocate([share("a", "1Gi")]), noFit);
 });
 
-test("no sequence of requests overbooks a shared device, whatever its policy", () => {
+test("no sequence of requests overbooks a shared device, whatever its policy", async () => {
   const amount = fc.integer({ min: -8, max: 12 }).map(String);
   const validRange = fc.record({ min: amount, step: fc.constantFrom("1", "3") }, { requiredKeys: ["min"] });
   const policy = fc.record({ default: amount, validRange }, { requiredKeys: [] });
-  fc.assert(
+  await fc.assert(
     fc.property(amount, policy, fc.array(fc.option(amount)), (value, requestPolicy, amounts) => {
       const capacity = { memory: { value, requestPolicy } };
       const cluster = new Cluster({ devices: [{ name: "d0", allowMultipleAllocations: true, capacity }] });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { storageMigrationController } from "#control-plane/controllers/storage-migration.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -360,7 +360,7 @@ test("storedVersions always has the version of every stored object", async (t) =
     fc.constantFrom("v1", "v2", "create", "busy", "refuse", "leader", "delete", "none"),
     { maxLength: 12 },
   );
-  const property = fc.asyncProperty(events, async (planned) => {
+  const property = fc.property(events, async (planned) => {
     const cluster = await Cluster.start(t, 2);
     const pending = [...planned];
     const check = async (): Promise<void> => {

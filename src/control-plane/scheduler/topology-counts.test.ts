@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createNodeInfo } from "./node-info.ts";
 import { TopologyCounts } from "./topology-counts.ts";
 import type { NodeInfo } from "./types.ts";
@@ -19,12 +19,12 @@ function contributionsOf({ node }: NodeInfo): [string, string, number][] {
   return zone === "" ? [] : [["zone", zone, Number(amount)]];
 }
 
-test("the sums stay correct as nodes are added, changed and removed", () => {
+test("the sums stay correct as nodes are added, changed and removed", async () => {
   const nodes = fc.array(
     fc.record({ zone: fc.constantFrom("a", "b", "c", ""), amount: fc.integer({ min: -3, max: 3 }) }),
     { maxLength: 6 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(nodes, { minLength: 1, maxLength: 6 }), (stages) => {
       const counts = new TopologyCounts<NodeInfo>();
       let before: NodeInfo[] = [];

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import { fuzzOptions } from "#lib/testing/fuzz.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
@@ -41,7 +41,7 @@ const nested = fc.array(fc.tuple(fc.integer({ min: 1, max: 4 }), fields)).map((p
 
 test("every unary method returns a response or a typed error for arbitrary bytes", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(...methods),
       fc.oneof(bytes, fields, nested),
       async ([name, method], request) => {
@@ -61,8 +61,8 @@ test("every unary method returns a response or a typed error for arbitrary bytes
   );
 });
 
-test("arbitrary bytes are parsed as a watch request or rejected with a ProtobufError", () => {
-  fc.assert(
+test("arbitrary bytes are parsed as a watch request or rejected with a ProtobufError", async () => {
+  await fc.assert(
     fc.property(fc.oneof(bytes, fields, nested), (request) => {
       try {
         readWatchRequest(new WireReader(request));
@@ -86,11 +86,11 @@ test("deeply nested transactions are rejected before the stack overflows", () =>
   );
 });
 
-test("64-bit integers are encoded and decoded as the protobuf library does", () => {
+test("64-bit integers are encoded and decoded as the protobuf library does", async () => {
   const services = loadSync(`${import.meta.dirname}/rpc.proto`, { longs: String, defaults: true });
   const method = (services["etcdserverpb.Lease"] as ServiceDefinition)["LeaseGrant"];
   const number = fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n);
-  fc.assert(
+  await fc.assert(
     fc.property(number, fc.maxSafeInteger(), (id, seconds) => {
       const request = method?.requestSerialize({ ID: String(id), TTL: String(seconds) }) as Buffer;
       const reader = new WireReader(request);

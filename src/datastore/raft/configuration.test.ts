@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { configurationOf, hasQuorum, isJoint, nextConfiguration, validateChange } from "./configuration.ts";
 import { parseChange } from "./testing/scenario-notation.ts";
 import type { ConfState } from "./types.ts";
@@ -37,7 +37,7 @@ test("a step that is already in effect changes nothing, and the last step for a 
   assert.deepEqual(after(after(current, "-2", "~2", "+2", "+9", "-9")), current);
 });
 
-test("every reachable configuration is valid, and its quorums overlap those of its predecessor", () => {
+test("every reachable configuration is valid, and its quorums overlap those of its predecessor", async () => {
   const step = fc
     .tuple(fc.constantFrom("+", "~", "-"), fc.integer({ min: 1, max: 6 }))
     .map((parts) => parts.join(""));
@@ -55,5 +55,5 @@ test("every reachable configuration is valid, and its quorums overlap those of i
       current = next;
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { configurationOf } from "./configuration.ts";
 import { Raft } from "./raft.ts";
 import { MemoryLog } from "./testing/memory-log.ts";
@@ -132,7 +132,7 @@ test("a snapshot does not discard acknowledged entries after it", () => {
   assert.deepEqual([raft.member.log.commitIndex, raft.member.log.lastIndex], [1, 2]);
 });
 
-test("the log equals a plain array under any order of overwrites, snapshots, writes and reports", () => {
+test("the log equals a plain array under any order of overwrites, snapshots, writes and reports", async () => {
   const action = fc.constantFrom(
     "append",
     "append",
@@ -167,5 +167,5 @@ test("the log equals a plain array under any order of overwrites, snapshots, wri
       assert.ok(model.every((each) => log.has(each.index, each.term)));
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { seed: 1, numRuns: 300 });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { configurationOf } from "./configuration.ts";
 import { Scenario } from "./testing/scenario.ts";
 import type { Entry, Message, MessageType } from "./types.ts";
@@ -129,7 +129,7 @@ test("invalid messages are rejected with the reason", () => {
   }
 });
 
-test("validateMessage never throws for arbitrary input", () => {
+test("validateMessage never throws for arbitrary input", async () => {
   const message = fc.record(
     {
       type: fc.constantFrom(
@@ -151,7 +151,7 @@ test("validateMessage never throws for arbitrary input", () => {
     },
     { requiredKeys: ["type"] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(message, (each) => {
       const reason = validateMessage(each as unknown as Message, receiver);
       assert.ok(reason === undefined || reason.length > 0);
@@ -229,11 +229,11 @@ const documentedStops = [
   /a committed membership change must be valid/,
 ];
 
-test("random well-formed messages stop the core only with a documented error", () => {
+test("random well-formed messages stop the core only with a documented error", async () => {
   let accepted = 0;
   let stopped = 0;
   const situation = fc.constantFrom("follower", "candidate", "leader", "transferring", "joint");
-  fc.assert(
+  await fc.assert(
     fc.property(situation, fc.array(someMessage, { minLength: 1, maxLength: 25 }), (role, messages) => {
       const scenario = clusterIn(role);
       const member = scenario.member(1);

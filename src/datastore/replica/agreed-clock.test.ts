@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AgreedClock } from "./agreed-clock.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 
 test("whichever clock of three jumps, every replica dates each write correctly", async () => {
   const offsets = fc.constantFrom(0, 3000, -3000, -600_000, 86_400_000);
   const steps = fc.array(fc.record({ offsetMs: offsets, writer: fc.nat(2) }), { minLength: 4, maxLength: 8 });
-  const property = fc.asyncProperty(fc.nat(2), steps, async (faulty, writes) => {
+  const property = fc.property(fc.nat(2), steps, async (faulty, writes) => {
     const world = new ManualWorld();
     world.bootstrap();
     await world.until(() => world.leader() === 0, "a leader");

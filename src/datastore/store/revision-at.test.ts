@@ -1,7 +1,7 @@
 /** Writes histories with wrong clocks that no leader has corrected, as in a small cluster or an earlier release. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Operation } from "#lib/backend/backend.ts";
 import { forkStore } from "./fork.ts";
@@ -47,8 +47,8 @@ const scenarios = (minNodes: number, maxNodes: number) =>
   });
 const offsets = fc.constantFrom(60_000, 200_000, dayMs).chain((ms) => fc.constantFrom(ms, -ms));
 
-test("with right clocks, every time within the history gives its state", () => {
-  fc.assert(
+test("with right clocks, every time within the history gives its state", async () => {
+  await fc.assert(
     fc.property(scenarios(1, 3), (scenario) => {
       fc.pre(scenario.askedMs > scenario.compactedMs + renewMs);
       assert.equal(restore(scenario), "right");
@@ -56,26 +56,26 @@ test("with right clocks, every time within the history gives its state", () => {
   );
 });
 
-test("whichever of several clocks is wrong, a time gives its state or a refusal", () => {
+test("whichever of several clocks is wrong, a time gives its state or a refusal", async () => {
   const faults = fc.record({
     fromMs: fc.integer({ min: -renewMs, max: lengthMs - renewMs }),
     forMs: times.map((ms) => ms + renewMs),
     offsetMs: offsets,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(scenarios(2, 3), faults, fc.nat(2), (scenario, fault, backupNode) => {
       assert.notEqual(restore(scenario, fault, backupNode), "wrong");
     }),
   );
 });
 
-test("after the only clock is corrected, a time gives its state or a refusal", () => {
+test("after the only clock is corrected, a time gives its state or a refusal", async () => {
   const faults = fc.record({
     fromMs: fc.nat(150_000),
     forMs: fc.integer({ min: renewMs, max: 200_000 }),
     offsetMs: offsets,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(scenarios(1, 1), faults, (scenario, fault) => {
       assert.notEqual(restore(scenario, fault), "wrong");
     }),

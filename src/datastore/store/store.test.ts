@@ -7,7 +7,7 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Transaction, WatchEvent } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Command } from "./command.ts";
@@ -81,7 +81,7 @@ const transactionArbitrary: fc.Arbitrary<Transaction> = fc.record({
 
 test("the store and the memory backend agree on every transaction, event, past range and compaction", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(transactionArbitrary, { maxLength: 12 }),
       fc.nat(12),
       fc.nat(12),

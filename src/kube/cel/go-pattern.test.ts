@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compilePattern, goPattern, patternProblem } from "./go-pattern.ts";
 
 const assertMatches = (pattern: string, matching: string[], nonMatching: string[]) => {
@@ -47,7 +47,7 @@ test("nested repetitions do not cause catastrophic backtracking", () => {
   assertMatches("^([a-z0-9]+-?)*$", ["a".repeat(10_000)], [`${"a".repeat(10_000)}!`]);
 });
 
-test("finds the same first match as JavaScript for patterns that mean the same in both", () => {
+test("finds the same first match as JavaScript for patterns that mean the same in both", async () => {
   const { pattern } = fc.letrec<{ pattern: string; repeated: string }>((tie) => ({
     // Go and JavaScript differ when a repeated group can match the empty string.
     repeated: fc
@@ -61,7 +61,7 @@ test("finds the same first match as JavaScript for patterns that mean the same i
     ),
   }));
   const texts = fc.string({ unit: fc.constantFrom("a", "b", " ", "😀") });
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, texts, (source, text) => {
       const first = new RegExp(source, "u").exec(text)?.[0];
       assert.deepEqual(
@@ -73,7 +73,7 @@ test("finds the same first match as JavaScript for patterns that mean the same i
   );
 });
 
-test("submatches are those of a backtracking engine", () => {
+test("submatches are those of a backtracking engine", async () => {
   const { pattern } = fc.letrec<{ pattern: string; atom: string }>((tie) => ({
     // The engines differ on groups within a repetition, so only single characters are repeated.
     atom: fc.oneof(
@@ -85,7 +85,7 @@ test("submatches are those of a backtracking engine", () => {
       .array(fc.array(tie("atom"), { maxLength: 3 }), { minLength: 1, maxLength: 2 })
       .map((choices) => choices.map((atoms) => atoms.join("")).join("|")),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, fc.stringMatching(/^[ab-]{0,6}$/), (source, text) => {
       const expected = new RegExp(source).exec(text);
       const actual = compilePattern(source, true).automaton.submatches(text);

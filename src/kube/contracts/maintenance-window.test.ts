@@ -1,16 +1,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isWindowOpen, parseWindow } from "./maintenance-window.ts";
 
-test("a window is open exactly for its length after each of its starts", () => {
+test("a window is open exactly for its length after each of its starts", async () => {
   const names = ["Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"];
   const minuteOfDay = fc.integer({ min: 0, max: 1439 });
   const format = (minutes: number) => new Date(minutes * 60_000).toISOString().slice(11, 16);
   const mondayMs = Date.parse("2027-01-04T00:00Z");
   const week = 7 * 1440;
   const inputs = [fc.subarray(names, { minLength: 1 }), minuteOfDay, minuteOfDay, fc.nat(week)] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(...inputs, (days, start, end, now) => {
       const length = (end - start + 1440) % 1440 || 1440;
       const expected = days.some((day) => (now - names.indexOf(day) * 1440 - start + week) % week < length);

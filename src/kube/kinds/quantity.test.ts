@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   addQuantities,
   canonicalizeQuantity,
@@ -59,8 +59,8 @@ test("quantities compare by value, across suffixes", () => {
   assert.equal(formatQuantity(addQuantities(parseQuantity("1Gi"), parseQuantity("512Mi"))), "1536Mi");
 });
 
-test("formatting and parsing are inverse", () => {
-  fc.assert(
+test("formatting and parsing are inverse", async () => {
+  await fc.assert(
     fc.property(
       fc.bigInt(-(10n ** 17n), 10n ** 17n),
       fc.constantFrom("DecimalSI", "DecimalExponent"),

@@ -1,6 +1,6 @@
 import { test } from "node:test";
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseExactJson } from "#lib/base/exact-json.ts";
 import { validYaml, invalidYaml } from "./cases.test-support.ts";
 import { parseYaml } from "./read.ts";
@@ -17,9 +17,9 @@ test("reports upstream's error messages and line numbers", () => {
     assert.throws(() => read(text), { name: "YamlError", message }, text);
 });
 
-test("parses compact and indented JSON", () => {
+test("parses compact and indented JSON", async () => {
   const value = fc.dictionary(fc.stringMatching(/^[a-z]{1,8}$/), fc.jsonValue());
-  fc.assert(
+  await fc.assert(
     fc.property(value, (object) => {
       const expected = parseExactJson(JSON.stringify(object));
       assert.deepEqual(read(JSON.stringify(object)), { value: expected, duplicates: [] });
@@ -51,13 +51,13 @@ test("a small body cannot expand to a huge or deeply nested value", () => {
     assert.throws(() => read(opening.repeat(100_000)), /exceeded max depth/);
 });
 
-test("serialized values parse back unchanged", () => {
+test("serialized values parse back unchanged", async () => {
   const unit = fc.constantFrom(
     ...Array.from("01xXe_.-:#'\"\\ \t\n\r\u0085\u007f\u2028\ufeff😀"),
     "word ".repeat(9),
   );
   const text = fc.string({ unit, maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (key, value) => {
       const object = { [key]: [value, { value }] };
       assert.deepEqual(read(toYaml(object)).value, object);

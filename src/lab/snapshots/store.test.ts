@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { mkdirSync, mkdtempDisposableSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { SnapshotStore } from "./store.ts";
 
@@ -89,7 +89,7 @@ test(
       { before: [hidden[0]!], during: [hidden[1]!], action: "restore" as const, pick: 0 },
     ];
     await fc.assert(
-      fc.asyncProperty(fc.array(round, { minLength: 2, maxLength: 5 }), async (rounds) => {
+      fc.property(fc.array(round, { minLength: 2, maxLength: 5 }), async (rounds) => {
         using lab = mkdtempDisposableSync("/var/tmp/trivet-snapshots-");
         createLab(lab.path);
         const store = new SnapshotStore(lab.path);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Clock } from "#lib/base/ports.ts";
 import { WorkQueue } from "./work-queue.ts";
 
@@ -97,7 +97,7 @@ test("every key reaches a worker, and close releases all workers", async () => {
 test("keys are taken in FIFO order under any sequence of adds and takes", async () => {
   const keys = fc.array(fc.oneof(fc.nat(9).map(String), fc.constant("take")), { maxLength: 200 });
   await fc.assert(
-    fc.asyncProperty(keys, async (steps) => {
+    fc.property(keys, async (steps) => {
       const queue = new WorkQueue({ clock: new ManualClock() });
       let expected: string[] = [];
       for (const step of steps) {

@@ -1,7 +1,7 @@
 /** Fuzzes one connection with generated frames, interleaved with generated responses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { anyBytes, fuzzOptions, mutated, splitEvery } from "#lib/testing/fuzz.test-support.ts";
 import {
   begin,
@@ -55,8 +55,8 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer Value> ? Value : never;
 
-test("any input produces valid output, leaks nothing, and does not depend on how it is split", () => {
-  fc.assert(
+test("any input produces valid output, leaks nothing, and does not depend on how it is split", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 30, size: "max" }),
       fc.integer({ min: 1, max: 20 }),
@@ -70,13 +70,13 @@ test("any input produces valid output, leaks nothing, and does not depend on how
   );
 });
 
-test("responses use all of the client's windows and never more", () => {
+test("responses use all of the client's windows and never more", async () => {
   const change = fc.tuple(
     fc.constantFrom<"settings" | number>("settings", 0, 1, 3),
     fc.integer({ min: 1, max: 70_000 }),
   );
   const body = Buffer.alloc(1 << 20);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 12 }), (changes) => {
       const client = connectedClient();
       const windows = new Map([0, 1, 3].map((id) => [id, initialWindowBytes]));

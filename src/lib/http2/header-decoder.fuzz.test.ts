@@ -5,7 +5,7 @@ import http2 from "node:http2";
 import type { Socket } from "node:net";
 import { duplexPair } from "node:stream";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { anyBytes, fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { clientMagic, complete, indexedField, ping, request } from "./client.test-support.ts";
 import { errorCodes, Http2Error } from "./error.ts";
@@ -33,7 +33,7 @@ test("headers survive a round trip through nghttp2's encoder and decoder", async
     minLength: 1,
   });
   await fc.assert(
-    fc.asyncProperty(requests, fc.constantFrom(0, 300, 4096), async (all, maxDeflateDynamicTableSize) => {
+    fc.property(requests, fc.constantFrom(0, 300, 4096), async (all, maxDeflateDynamicTableSize) => {
       const [clientSide, serverSide] = duplexPair();
       serveSocket(
         serverSide as Socket,
@@ -74,7 +74,7 @@ const instructions = mutated(fc.array(instruction, { maxLength: 5 }).map((parts)
 test("the decoder and nghttp2 agree on which corrupt blocks are compression errors", async () => {
   const sizeUpdate = fc.constantFrom("", "20", "3f31", "3fe11f").map((hex) => Buffer.from(hex, "hex"));
   await fc.assert(
-    fc.asyncProperty(sizeUpdate, instructions, async (update, fields) => {
+    fc.property(sizeUpdate, instructions, async (update, fields) => {
       const block = Buffer.concat([update, request, fields]);
       const code = await nghttp2ErrorCode(block);
       // nghttp2 may stop at a forbidden field, before it has decoded the whole block.
@@ -85,8 +85,8 @@ test("the decoder and nghttp2 agree on which corrupt blocks are compression erro
   );
 });
 
-test("any blocks decode to bounded, safe headers or fail with a compression error", () => {
-  fc.assert(
+test("any blocks decode to bounded, safe headers or fail with a compression error", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.oneof(instructions, anyBytes)), fc.nat(300), (blocks, maxBytes) => {
       const decoder = new HeaderDecoder();
       for (const block of blocks) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HeaderDecoder } from "./header-decoder.ts";
 import { encodeHeader } from "./header-encoder.ts";
 
@@ -71,10 +71,10 @@ test("the examples of RFC 7541 decode correctly", () => {
   }
 });
 
-test("the encoder's output decodes to the original header", () => {
+test("the encoder's output decodes to the original header", async () => {
   const name = fc.stringMatching(/^:?[a-z0-9-]{1,200}$/);
   const value = fc.oneof(fc.string({ unit: "grapheme" }), fc.string({ minLength: 120, maxLength: 20_000 }));
-  fc.assert(
+  await fc.assert(
     fc.property(name, value, (key, text) => {
       const clean = text.replaceAll(/[\0\r\n]/g, " ");
       assert.deepEqual([...new HeaderDecoder().decode(encodeHeader(key, text))], [[key, clean]]);

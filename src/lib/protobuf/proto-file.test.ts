@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ProtoFile } from "./proto-file.ts";
 import { parseProto } from "./proto-parser.ts";
 import type { Definitions } from "./proto-parser.ts";
@@ -55,7 +55,7 @@ const comparable = (message: unknown): unknown =>
   JSON.parse(JSON.stringify(message, (key, value: unknown) => (key.startsWith("_") ? undefined : value)));
 
 for (const file of globSync("**/*.proto", { cwd: sources }))
-  test(`${file} is encoded and decoded as by the reference`, () => {
+  test(`${file} is encoded and decoded as by the reference`, async () => {
     const path = join(sources, file);
     const options = { keepCase: true, longs: String, enums: String, defaults: true, oneofs: true };
     const [own, reference, definitions] = [
@@ -75,7 +75,7 @@ for (const file of globSync("**/*.proto", { cwd: sources }))
           assert.deepEqual(comparable(decode(method[part].encode(message as object))), wanted);
           assert.deepEqual(comparable(method[part].decode(encode(message))), wanted);
         });
-        fc.assert(property, { numRuns: 10 });
+        await fc.assert(property, { numRuns: 10 });
       }
     }
   });

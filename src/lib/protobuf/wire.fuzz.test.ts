@@ -1,7 +1,7 @@
 /** Compares the reader with a plain BigInt implementation on generated input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { anyBytes, fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { ProtobufError, readFields, WireReader, wireTypes } from "./reader.ts";
 import type { WireField } from "./reader.ts";
@@ -18,8 +18,8 @@ const message = fc
     return out.finish();
   });
 
-test("the reader accepts the same messages as the reference, and reads the same values", () => {
-  fc.assert(
+test("the reader accepts the same messages as the reference, and reads the same values", async () => {
+  await fc.assert(
     fc.property(fc.oneof(mutated(message), anyBytes), anyBytes, (bytes, around) => {
       // The surrounding bytes expose a read beyond the bounds of a nested message.
       const reader = new WireReader(

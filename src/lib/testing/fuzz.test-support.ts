@@ -2,13 +2,9 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { editedInputs } from "./fuzz-edits.test-support.ts";
 import type { Grammar } from "./fuzz-edits.test-support.ts";
-import { guardJsonParse } from "#lib/host/json-guard.ts";
-
-// The parsers run as they do in a node.
-guardJsonParse();
 
 export interface Target extends Grammar {
   /** `text` is the input decoded as UTF-8. Assertions about the result belong here too. */
@@ -50,7 +46,7 @@ export function fuzzParsers(runs: number, targets: Readonly<Record<string, Targe
       let count = 0;
       const isDone = (): boolean => (shareMs > 0 ? performance.now() > endMs : count >= numRuns);
       while (!isDone())
-        for (const build of fc.sample(inputs, { seed: seed + count, numRuns: batchSize })) {
+        for (const build of await fc.sample(inputs, { seed: seed + count, numRuns: batchSize })) {
           if (isDone()) break;
           await check(target, build());
           count++;

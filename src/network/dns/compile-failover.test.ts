@@ -1,7 +1,7 @@
 /** Tests which nodes answer for a node whose DNS server is down. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 import { networkConditions } from "#kube/contracts/conditions.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
@@ -19,9 +19,9 @@ const states = [
 ] as const;
 type State = (typeof states)[number];
 
-test("a node queries other nodes exactly if they can answer, and at most eight", () => {
+test("a node queries other nodes exactly if they can answer, and at most eight", async () => {
   const clusters = fc.array(fc.constantFrom(...states), { minLength: 1, maxLength: 30, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(clusters, fc.nat(), fc.boolean(), (cluster, seed, hasExternalCni) => {
       const own = seed % cluster.length;
       const addressOf = (index: number) => (hasExternalCni ? `192.0.2.${index}` : `10.42.${index}.1`);

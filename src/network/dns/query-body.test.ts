@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decode, encode } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { optRecord, readQuery } from "./message.ts";
 import type { Query } from "./message.ts";
@@ -18,9 +18,9 @@ test("the fast path decodes a typical query like the library", () => {
   for (const query of queries) assert.deepEqual(readTypicalBody(query), readAnyBody(query));
 });
 
-test("the fast path decodes a mutated or truncated query like the library, or declines it", () => {
+test("the fast path decodes a mutated or truncated query like the library, or declines it", async () => {
   const change = fc.tuple(fc.nat(), fc.nat(255));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...queries),
       fc.array(change, { maxLength: 2 }),
@@ -52,7 +52,7 @@ test("the records of a query are skipped, so that compressed names cannot multip
   assert.equal(readAnyBody(withRecords(1000).subarray(0, -1)), "FORMERR");
 });
 
-test("a query is routed by the name that an upstream server will read", () => {
+test("a query is routed by the name that an upstream server will read", async () => {
   const check = (bytes: Buffer): void => {
     const query = readQuery(bytes);
     if (query === undefined || "rejectWith" in query) return;
@@ -61,7 +61,7 @@ test("a query is routed by the name that an upstream server will read", () => {
   };
   // The name is a pointer to the ID, which the forwarder replaces.
   check(Buffer.of(1, 0x62, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0xc0, 0, 0, 1, 0, 1));
-  fc.assert(fc.property(mutated(fc.constantFrom(...queries)), check), fuzzOptions(2000));
+  await fc.assert(fc.property(mutated(fc.constantFrom(...queries)), check), fuzzOptions(2000));
 });
 
 test("a query that waits for its answer does not retain the bytes that arrived with it", () => {

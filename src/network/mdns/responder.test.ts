@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decode, encode } from "dns-packet";
 import type { Packet } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fuzzParsers } from "#lib/testing/fuzz.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { SeededRandom } from "#sim/seeded-random.ts";
@@ -144,8 +144,8 @@ test("a name that a neighbour turns out to have is given up, and is taken only l
   assert.deepEqual(lan.nodes[0]!.conflicts, []);
 });
 
-test("of two clusters that probe at the same time, exactly one gets the name", () => {
-  fc.assert(
+test("of two clusters that probe at the same time, exactly one gets the name", async () => {
+  await fc.assert(
     fc.property(
       fc.nat(),
       fc.nat(1000),
@@ -163,12 +163,12 @@ test("of two clusters that probe at the same time, exactly one gets the name", (
   );
 });
 
-test("whatever the order of updates, nodes never fight, never take a neighbour's name, and end with the last table", () => {
+test("whatever the order of updates, nodes never fight, never take a neighbour's name, and end with the last table", async () => {
   const step = fc.record({
     addresses: fc.subarray<string>([a, b, c]),
     lagsMs: fc.array(fc.nat(1500), { minLength: 3, maxLength: 3 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.boolean(), fc.array(step, { minLength: 1 }), (seed, hasHolder, steps) => {
       const lan = new Lan(3, seed);
       lan.hasHolder = hasHolder;

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { chooseRanges } from "#cluster/state/ranges.ts";
 import { nthAddressInCidr } from "#kube/kinds/ip-families.ts";
 import { findDiversion } from "./diversions.ts";
@@ -81,7 +81,7 @@ for (const { flag, node, subnetBits, range, quarters, catchAlls, others } of fam
 
   // A diversion is reported exactly if the kernel does not deliver a part of the range to the bridge.
   const probes = quarters.map((each) => nthAddressInCidr(each, 5));
-  fc.assert(
+  await fc.assert(
     fc.property(routes, rules, (routeLines, ruleLines) => {
       ip([...reset, ...routeLines, ...ruleLines, `route add ${range} dev trivet0`]);
       const devices = route(probes, `from ${node}`);
@@ -101,7 +101,7 @@ for (const { flag, node, subnetBits, range, quarters, catchAlls, others } of fam
 
   // The chosen ranges take over no route of the host, and the kernel delivers them to the bridge.
   const vpn = fc.array(fc.tuple(fc.constantFrom(range, ...quarters, ...others), table), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(vpn, fc.subarray(catchAlls), (networks, defaults) => {
       ip([
         ...reset,

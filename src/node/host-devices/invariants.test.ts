@@ -1,7 +1,7 @@
 /** Plugs, declares, starts and stops in generated orders. The test itself knows which hardware has which number. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { hostDevicePrefix } from "#kube/kinds/node/host-device.ts";
 import type { HostDevice, HostDeviceSpec } from "#kube/kinds/node/host-device.ts";
 import { scanDevices } from "./host/scan.ts";
@@ -104,7 +104,7 @@ test("a pod reaches the hardware that it was given whenever that is connected, a
     kind: fc.constantFrom("replug", "replug", "declare", "declare", "start", "start", "start", "stop"),
     choice: fc.nat(83),
   });
-  const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
+  const property = fc.property(fc.array(step, { maxLength: 40, size: "max" }), async (steps) => {
     using site = new Site();
     for (const { kind, choice } of steps) {
       if (kind === "replug") await site.replug(choice % adapters.length);

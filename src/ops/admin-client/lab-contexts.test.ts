@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse, stringify } from "yaml";
 import { formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
 import { withLabContext, withoutLabContexts } from "./lab-contexts.ts";
@@ -19,7 +19,7 @@ test("adding and removing labs in any order restores the user's file exactly", a
   const names = ["trivet-lab", "trivet-lab-a", "trivet-lab-a-b"];
   const steps = fc.array(fc.tuple(fc.constantFrom(...names), fc.boolean()));
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...originals), steps, async (original, sequence) => {
+    fc.property(fc.constantFrom(...originals), steps, async (original, sequence) => {
       let text = original;
       const labs = new Set<string>();
       for (const [name, isAdded] of sequence) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { BackupName } from "./names.ts";
 import { nameBackup, rotatedLabel } from "./names.ts";
 import { findExpiredBackups, parseRetention } from "./retention.ts";
@@ -25,7 +25,7 @@ test("backups of other clusters, with other labels or with future dates are neit
   assert.deepEqual(findExpiredBackups(all, own[2]!, { last: 2 }), [own[0]]);
 });
 
-test("any number of rotations removes no backup that would otherwise be kept", () => {
+test("any number of rotations removes no backup that would otherwise be kept", async () => {
   const count = fc.nat(3);
   const rules = fc.record({
     last: fc.integer({ min: 1, max: 3 }),
@@ -40,7 +40,7 @@ test("any number of rotations removes no backup that would otherwise be kept", (
       maxLength: 40,
     },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(rules, steps, fc.nat(), (rule, history, pick) => {
       const keptAfter = (backups: BackupName[]) =>
         backups.reduce<BackupName[]>((kept, latest) => {

@@ -51,43 +51,40 @@ test("an archive has exactly the layers that the node lacks, and is complete wit
     text: fc.stringMatching(/^[a-z]{0,20}$/),
     onNode: fc.constantFrom("absent", "same", "compressed"),
   });
-  const property = fc.asyncProperty(
-    fc.uniqueArray(layer, { selector: ({ text }) => text }),
-    async (layers) => {
-      const stored = ({ text, onNode }: (typeof layers)[number]) =>
-        describe(onNode === "compressed" ? `GZIP ${text}` : text);
-      const present = layers.filter(({ onNode }) => onNode !== "absent");
-      const known = new Map(
-        present.flatMap((each) =>
-          [digestOf(each.text), stored(each).digest].map((key) => [key, stored(each)] as const),
-        ),
-      );
-      await using receiver = new PushReceiver(
-        new Map([...known].map(([key, { size }]) => [key, size])),
-        tmpdir(),
-      );
-      const url = await repositoryUrlOf(receiver);
-      await upload(url, "UNRELATED");
-      await push(
-        url,
-        layers.map(({ text }) => text),
-      );
+  const property = fc.property(fc.uniqueArray(layer, { selector: ({ text }) => text }), async (layers) => {
+    const stored = ({ text, onNode }: (typeof layers)[number]) =>
+      describe(onNode === "compressed" ? `GZIP ${text}` : text);
+    const present = layers.filter(({ onNode }) => onNode !== "absent");
+    const known = new Map(
+      present.flatMap((each) =>
+        [digestOf(each.text), stored(each).digest].map((key) => [key, stored(each)] as const),
+      ),
+    );
+    await using receiver = new PushReceiver(
+      new Map([...known].map(([key, { size }]) => [key, size])),
+      tmpdir(),
+    );
+    const url = await repositoryUrlOf(receiver);
+    await upload(url, "UNRELATED");
+    await push(
+      url,
+      layers.map(({ text }) => text),
+    );
 
-      const { archive } = await archiveOfPush(receiver, known, (digest) => digest === digestOf(config));
-      const contents = await scanArchive(await buffer(archive));
-      const isOnNode = (digest: string) => present.some((each) => stored(each).digest === digest);
-      const { files } = planImport(contents, { name: "app", architecture: "amd64", isOnNode });
-      const root = (JSON.parse(files.get("index.json")!) as { manifests: [Descriptor] }).manifests[0].digest;
-      assert.partialDeepStrictEqual(JSON.parse(contents.documents.get(root)!), {
-        layers: layers.map(stored),
-      });
-      const absent = layers.flatMap(({ text, onNode }) => (onNode === "absent" ? digestOf(text) : []));
-      assert.deepEqual(
-        new Set([...contents.files].flatMap(([path, digest]) => (path.startsWith("blobs/") ? digest : []))),
-        new Set([root, digestOf(config), ...absent]),
-      );
-    },
-  );
+    const { archive } = await archiveOfPush(receiver, known, (digest) => digest === digestOf(config));
+    const contents = await scanArchive(await buffer(archive));
+    const isOnNode = (digest: string) => present.some((each) => stored(each).digest === digest);
+    const { files } = planImport(contents, { name: "app", architecture: "amd64", isOnNode });
+    const root = (JSON.parse(files.get("index.json")!) as { manifests: [Descriptor] }).manifests[0].digest;
+    assert.partialDeepStrictEqual(JSON.parse(contents.documents.get(root)!), {
+      layers: layers.map(stored),
+    });
+    const absent = layers.flatMap(({ text, onNode }) => (onNode === "absent" ? digestOf(text) : []));
+    assert.deepEqual(
+      new Set([...contents.files].flatMap(([path, digest]) => (path.startsWith("blobs/") ? digest : []))),
+      new Set([root, digestOf(config), ...absent]),
+    );
+  });
   return fc.assert(property, { numRuns: 20 });
 });
 

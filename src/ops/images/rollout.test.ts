@@ -43,7 +43,7 @@ function podOf(facts: typeof podFacts extends fc.Arbitrary<infer T> ? T : never)
   } as unknown as Pod;
 }
 
-test("a restart is done exactly when all replicas are new and available, and no pod keeps another image", () => {
+test("a restart is done exactly when all replicas are new and available, and no pod keeps another image", async () => {
   const count = fc.constantFrom(2, 2, 2, 2, 2, 1);
   const rollout = fc.record({
     kind: fc.constantFrom("deployment", "statefulset", "daemonset"),
@@ -51,7 +51,7 @@ test("a restart is done exactly when all replicas are new and available, and no 
     updated: count,
     available: count,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(rollout, { maxLength: 2 }),
       fc.array(podFacts, { maxLength: 4 }),

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { drive } from "./driver.ts";
 import { describeReboot } from "./record.ts";
 import { Site } from "./site.test-support.ts";
@@ -45,7 +45,7 @@ test("whatever fails, no reboot is unsafe, and the result is true", async () => 
   });
   const endings = new Set();
   await fc.assert(
-    fc.asyncProperty(scenario, async ({ machines, failingCalls, cancelAt }) => {
+    fc.property(scenario, async ({ machines, failingCalls, cancelAt }) => {
       const site = new Site();
       const startMs = site.clock.monotonicMs();
       for (const [index, each] of machines.entries()) {

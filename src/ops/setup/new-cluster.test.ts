@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createTestCluster } from "#cluster/membership/management.test-support.ts";
 import { rangesOf } from "#cluster/state/range-overlaps.ts";
 import { overlapOf, rangeOf } from "#kube/kinds/ip-ranges.ts";
@@ -52,7 +52,7 @@ const lan = hostWith({
   routes: [route("0.0.0.0/0", 254, "10.42.0.1")],
 });
 
-test("a new cluster takes nothing that the host uses, and keeps each default that is free", () => {
+test("a new cluster takes nothing that the host uses, and keeps each default that is free", async () => {
   const ip = fc.oneof(
     fc.tuple(fc.constantFrom(0, 42, 43, 52, 53), fc.nat(255)).map(([b, c]) => `10.${b}.${c}.1`),
     fc.constantFrom("172.30.0.1", "192.168.1.1", "fd10:42::1", "fd10:43::1", "fd11:42::1"),
@@ -63,7 +63,7 @@ test("a new cluster takes nothing that the host uses, and keeps each default tha
   const few = <T>(each: fc.Arbitrary<T>) => fc.array(each, { maxLength: 3 });
   const table = fc.constantFrom(254, 52, 100);
   const halves = few(fc.tuple(fc.constantFrom("0.0.0.0/0", "0.0.0.0/1", "128.0.0.0/1", "8000::/1"), table));
-  fc.assert(
+  await fc.assert(
     fc.property(
       few(subnet),
       few(fc.tuple(subnet, table)),

@@ -1,7 +1,7 @@
 /** Tests that a node can obtain and read certificates only for its own pods. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   grant,
   issuedStatus,
@@ -99,7 +99,7 @@ test("a request that mixes the facts of several pods is admitted only if it desc
   const parts = fc.array(fc.oneof(fc.constantFrom(...pairs), fc.subarray(fields, { maxLength: 1 })), {
     maxLength: 3,
   });
-  const property = fc.asyncProperty(anyRequest, anyRequest, parts, async (base, donor, taken) => {
+  const property = fc.property(anyRequest, anyRequest, parts, async (base, donor, taken) => {
     const facts = { ...base, ...Object.fromEntries(taken.flat().map((field) => [field, donor[field]])) };
     const isReal = requests
       .slice(0, -1)
@@ -129,7 +129,7 @@ test("no read by a node returns the request of another node", async () => {
     const { status, body } = await send("GET", target, undefined, asNode("n1"));
     return status === 200 ? (body.items ?? [body]).map(({ spec }: { spec: Facts }) => spec.nodeName) : [];
   };
-  const property = fc.asyncProperty(path, selector, fc.boolean(), async (target, terms, isJoined) => {
+  const property = fc.property(path, selector, fc.boolean(), async (target, terms, isJoined) => {
     const query = isJoined ? terms.join("").replaceAll(/(?!^)fieldSelector=/g, ",") : terms.join("&");
     assert.deepEqual(
       (await read(`${target}?${query}`)).filter((node) => node !== "n1"),

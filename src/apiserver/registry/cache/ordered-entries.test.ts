@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Entry } from "./entry.ts";
 import { OrderedEntries } from "./ordered-entries.ts";
 
 const entry = (key: number, revision: number): Entry =>
   ({ key: String(key).padStart(5, "0"), revision }) as Entry;
 
-test("entries match a sorted map after any sequence of puts and deletes", () => {
+test("entries match a sorted map after any sequence of puts and deletes", async () => {
   const change = fc.record({ key: fc.nat(3000), isPut: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(2000), fc.array(change, { maxLength: 600 }), (before, changes) => {
       const ordered = new OrderedEntries();
       const expected = new Map<string, Entry>();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { pods } from "#kube/kinds/resources.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { AutoscalingFixture as Fixture } from "./autoscaling.test-support.ts";
@@ -130,7 +130,7 @@ test("the observed generation follows only while the scale can be read", () => {
   assert.deepEqual([fixture.reason("AbleToScale"), fixture.status.observedGeneration], ["FailedGetScale", 2]);
 });
 
-test("no failed write, lost response or new leader leaves the target paused", () => {
+test("no failed write, lost response or new leader leaves the target paused", async () => {
   const fate = fc.constantFrom("stored", "stored", "refused", "response lost");
   const sync = fc.record({
     value: fc.constantFrom(0, 0, 25, undefined),
@@ -156,5 +156,5 @@ test("no failed write, lost response or new leader leaves the target paused", ()
     assert.notEqual(fixture.replicas, 0);
     assert.notEqual(fixture.reason("ScaledToZero"), "ScaledToZero");
   });
-  fc.assert(property, { numRuns: 100 });
+  await fc.assert(property, { numRuns: 100 });
 });

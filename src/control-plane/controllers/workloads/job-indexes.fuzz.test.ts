@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fuzzOptions, fuzzParsers } from "#lib/testing/fuzz.test-support.ts";
 import { IndexSet } from "./job-indexes.ts";
 
@@ -18,7 +18,7 @@ fuzzParsers(1000, {
   },
 });
 
-test("an IndexSet behaves as the set of its indexes", () => {
+test("an IndexSet behaves as the set of its indexes", async () => {
   const all = Array.from({ length: 20 }, (_, index) => index);
   const ranges = fc.array(fc.tuple(fc.nat(25), fc.nat(25)), { maxLength: 4 });
   const property = fc.property(ranges, fc.array(fc.nat(19)), (listed, added) => {
@@ -32,5 +32,5 @@ test("an IndexSet behaves as the set of its indexes", () => {
     assert.equal(indexes.size, all.filter(isIn).length);
     assert.deepEqual(indexes.missing(all.length, 5), all.filter((each) => !isIn(each)).slice(0, 5));
   });
-  fc.assert(property, fuzzOptions(500));
+  await fc.assert(property, fuzzOptions(500));
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import { controllerRevisions, persistentVolumeClaims, pods, statefulSets } from "#kube/kinds/resources.ts";
 import type { StatefulSet } from "#kube/kinds/resources.ts";
@@ -373,7 +373,7 @@ test("with Parallel, an outdated pod that fails during a rollout is replaced", (
   assert.deepEqual(podSteps(run(world)), ["delete Pod db-0", "create Pod db-0"]);
 });
 
-test("an update never deletes an available pod beyond maxUnavailable", () => {
+test("an update never deletes an available pod beyond maxUnavailable", async () => {
   const all = [0, 1, 2, 3];
   const budgets = fc.record({ maxUnavailable: fc.integer({ min: 1, max: 4 }), partition: fc.nat(4) });
   const property = fc.property(budgets, fc.subarray(all), (rollingUpdate, unready) => {
@@ -383,7 +383,7 @@ test("an update never deletes an available pod beyond maxUnavailable", () => {
     );
     assert.ok(deleted.every((ordinal) => ordinal >= rollingUpdate.partition));
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });
 
 test("with OnDelete, the new revision becomes current once all pods have it and are ready", () => {

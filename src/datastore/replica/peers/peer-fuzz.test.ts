@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import type { LeaseCall } from "#lib/backend/leases.ts";
 import type { Message, MessageType } from "#datastore/raft/types.ts";
@@ -195,9 +195,9 @@ test("every frame type round-trips", () => {
   }
 });
 
-test("a truncated or mutated frame is decoded or rejected as malformed", () => {
+test("a truncated or mutated frame is decoded or rejected as malformed", async () => {
   for (const [at, bytes] of encoded.entries()) {
-    fc.assert(
+    await fc.assert(
       fc.property(mutations(bytes), (each) => {
         try {
           decodeFrame(each);
@@ -210,7 +210,7 @@ test("a truncated or mutated frame is decoded or rejected as malformed", () => {
   }
 });
 
-test("a truncated or mutated hello is decoded or rejected as malformed", () => {
+test("a truncated or mutated hello is decoded or rejected as malformed", async () => {
   const successor = { clusterId: "d", formerIds: ["c"], members: [member] };
   const valid = {
     version: 1,
@@ -232,7 +232,7 @@ test("a truncated or mutated hello is decoded or rejected as malformed", () => {
     parts.map((each) => json({ ...valid, ...each })),
     mutations(json(valid)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (bytes) => {
       try {
         const { id: from, formats, successor: next } = readHello(bytes);
@@ -276,7 +276,8 @@ for (const type of Object.keys(frames).filter((each) => each !== "raft")) {
     for (const frame of frames[type as Frame["type"]]) {
       // A valid admin call does change the membership.
       if (frame.type === "call" && frame.method === "admin") continue;
-      for (const bytes of fc.sample(mutations(encodeFrame(frame)), { seed: 2, numRuns: 60 })) inject(bytes);
+      for (const bytes of await fc.sample(mutations(encodeFrame(frame)), { seed: 2, numRuns: 60 }))
+        inject(bytes);
       await world.run(20);
     }
     await world.run(2000);

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RoleChange } from "./roles.ts";
 import { requiredStableMs } from "./role-candidates.ts";
 import { planRemoval, planRoles, desiredVoters } from "./roles.ts";
@@ -168,9 +168,9 @@ describe("planRoles", () => {
     );
   });
 
-  test("for any cluster, planning converges, keeps a live quorum and never changes the leader's role", () => {
+  test("for any cluster, planning converges, keeps a live quorum and never changes the leader's role", async () => {
     const member = fc.constantFrom("V", "S", "-", "v", "s", "_");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(member, { maxLength: 9 }), (others) => {
         const current = view(["V*", ...others].join(" "));
         const voters = current.members.filter(({ role }) => role === "voter");

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { quoteValue } from "../field-error.ts";
 import { goDiff } from "./go-diff.ts";
 import { goPrinted } from "./go-print.ts";
@@ -30,9 +30,9 @@ test("distant changes get separate hunks", () => {
   assert.deepEqual(hunkHeaders({ name: "a", tty: true }), ["@@ -1,5 +1,5 @@", "@@ -27,5 +27,5 @@"]);
 });
 
-test("applying the changes to the old text yields the new text", () => {
+test("applying the changes to the old text yields the new text", async () => {
   const lines = fc.array(fc.nat(40).map(String), { maxLength: 300, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(lines, lines, (before, after) => {
       const text = [...before];
       for (const { oldStart, oldEnd, newStart, newEnd } of changesBetween(before, after).toReversed())

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { anyBytes, fuzzOptions, mutated, splitEvery } from "#lib/testing/fuzz.test-support.ts";
 import { dataFrame, connectedClient } from "../client.test-support.ts";
 import { flags, frame, frameTypes } from "../frames.ts";
@@ -30,7 +30,7 @@ const frameSize = fc.integer({ min: 1, max: 80 });
 
 test("messages arrive intact however they are split into frames", async () => {
   await fc.assert(
-    fc.asyncProperty(messages, frameSize, async (all, sizeBytes) => {
+    fc.property(messages, frameSize, async (all, sizeBytes) => {
       const echo = Buffer.concat(all.map(([message]) => frameMessage(message)));
       assert.deepEqual(await invoke(streaming, encode(all), sizeBytes), { code: codes.ok, echo });
       const { code } = await invoke(unary, encode(all), sizeBytes);
@@ -43,7 +43,7 @@ test("messages arrive intact however they are split into frames", async () => {
 test("any bytes end the call with a status that does not depend on the frames", async () => {
   const expected = new Set<number>([codes.ok, codes.internal, codes.resourceExhausted, codes.unimplemented]);
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom<Method>(unary, streaming),
       fc.oneof(mutated(messages.map(encode)), anyBytes),
       frameSize,

@@ -3,7 +3,7 @@ import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stubErrors } from "#apiserver/server/certificates/signing-requests.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { authorityPem } from "#lib/tls/hand-made.test-support.ts";
@@ -193,7 +193,7 @@ test("in any order of events, the key matches the certificate, stays in the tmpf
     { minLength: 6, maxLength: 10 },
   );
   const keys = new Set<string>();
-  const property = fc.asyncProperty(steps, async (actions) => {
+  const property = fc.property(steps, async (actions) => {
     using node = new TestNode([
       source,
       { downwardAPI: { items: [{ path: "name", fieldRef: { fieldPath: "metadata.name" } }] } },

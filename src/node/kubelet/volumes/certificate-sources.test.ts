@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { StatusError } from "#lib/base/errors.ts";
 import { authorityPem } from "#lib/tls/hand-made.test-support.ts";
 import { TestNode } from "../certificates/node.test-support.ts";
@@ -79,14 +79,14 @@ test("a restarted kubelet empties no optional file while it cannot list the bund
   assert.equal(node.read("ca"), a);
 });
 
-test("the file depends only on the set of certificates", () => {
+test("the file depends only on the set of certificates", async () => {
   const formats = [
     (pem: string) => pem,
     (pem: string) => `# comment\n${pem.replaceAll("\n", "\r\n")}`,
     (pem: string) => pem.replaceAll(/(?<=[^-])\n(?=[^-])/g, ""),
   ];
   const entry = fc.tuple(fc.constantFrom(a, b, c, d), fc.constantFrom(...formats));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(entry, { minLength: 1 }), { minLength: 1 }), (groups) => {
       const bundles = groups.map((group) => bundle("x", group.map(([pem, format]) => format(pem)).join("")));
       const expected = [a, b, c, d].filter((each) => groups.flat().some(([pem]) => pem === each));

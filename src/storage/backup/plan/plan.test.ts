@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import type { VolumeInfo } from "#storage/local/plan/calls.ts";
@@ -122,11 +122,11 @@ test("volumes leave a node that lacks space together, and part only if no node h
   assert.match(requested.problems.join(), /^shop\/b: node "old1" does not have 1Mi free/);
 });
 
-test("no plan overfills a node, or omits a volume that still fits", () => {
+test("no plan overfills a node, or omits a volume that still fits", async () => {
   const bytes = fc.integer({ min: 0, max: 350 });
   const free = fc.record({ old1: bytes, old2: bytes, new1: bytes }, { requiredKeys: [] });
   const requested = fc.constantFrom({}, { node: "new1" }, { node: "old1=old2" });
-  fc.assert(
+  await fc.assert(
     fc.property(free, requested, (before, flags) => {
       const { steps, problems } = plan({ all: true, ...flags }, withFreeBytes(before));
       const after = Object.entries(before).map(

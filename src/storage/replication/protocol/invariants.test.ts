@@ -1,7 +1,7 @@
 /** Checks that broken runs of the protocol trip its assertions, and that no input does. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import { commitOnly, reconcileCopy } from "./copy.ts";
 import { withInvariants } from "./invariants.ts";
@@ -57,7 +57,7 @@ test("a run that breaks a rule ends before that step", () => {
   }
 });
 
-test("no status and no state of a copy trips an assertion, even if they contradict each other", () => {
+test("no status and no state of a copy trips an assertion, even if they contradict each other", async () => {
   const node = fc.constantFrom("a", "b", "c");
   const epoch = fc.integer({ min: 0, max: 1 });
   const optional = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
@@ -100,7 +100,7 @@ test("no status and no state of a copy trips an assertion, even if they contradi
     releaseCopy,
   );
   const seen = new Set<string>();
-  fc.assert(
+  await fc.assert(
     fc.property(protocol, status, twice(datastoreId), twice(optional(copy)), (run, stored, ids, copies) => {
       const results: Record<string, unknown[]> = {
         readStatus: [stored],
