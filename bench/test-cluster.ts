@@ -55,7 +55,9 @@ const many = await measure(async () => {
   const all = await Promise.all(Array.from({ length: atOnce }, startTrivet));
   return {
     pids: all.flatMap(({ pids }) => pids),
-    close: async () => void (await Promise.all(all.map(({ close }) => close()))),
+    close: async () => {
+      await Promise.all(all.map(({ close }) => close()));
+    },
   };
 });
 

@@ -32,9 +32,9 @@ export async function mountPlainDrbd(
     await guest.must(
       "apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends drbd-utils",
     );
-    cleanUp.defer(
-      async () => void (await guest.must(`${drbdadm} down plain; losetup -d ${disk}; rm -r /srv/plain`)),
-    );
+    cleanUp.defer(async () => {
+      await guest.must(`${drbdadm} down plain; losetup -d ${disk}; rm -r /srv/plain`);
+    });
     await guest.must(setUp, { input });
   }
   await primary.must(`${drbdadm} wait-connect plain
@@ -43,6 +43,8 @@ export async function mountPlainDrbd(
     mkfs.ext4 -q -b 4096 -E nodiscard,lazy_itable_init=0 /dev/drbd0
     mount /dev/drbd0 ${plainDrbdPath}
     grep 'Connected .* ds:UpToDate/UpToDate' /proc/drbd`);
-  cleanUp.defer(async () => void (await primary.must(`umount ${plainDrbdPath}`)));
+  cleanUp.defer(async () => {
+    await primary.must(`umount ${plainDrbdPath}`);
+  });
   return cleanUp.move();
 }

@@ -120,7 +120,10 @@ describe("from a build to a pod", { skip }, () => {
       assert.partialDeepStrictEqual(statSync(tiltfile), { uid, mode });
       const child = spawn(...tiltCommand("up", "--stream"), { stdio: ["ignore", "inherit", "inherit"] });
       const exited = once(child, "exit");
-      cleanup.defer(async () => void (child.kill(), await exited));
+      cleanup.defer(async () => {
+        child.kill();
+        await exited;
+      });
       await waitFor("the first page", async () => (await pagesOf("shop")).join() === "tilt 1");
       developer.edit("tilt 2");
       await waitFor("the second page", async () => (await pagesOf("shop")).join() === "tilt 2");

@@ -50,7 +50,8 @@ export async function takeStep(world: World, before: Model, step: Step): Promise
       return joinCluster(world, machine);
     case "leave":
       if (was.role !== "control-plane") return leaveWithHelp(world, was);
-      return void (await administer(world, host, "leave", "--keep-volumes"));
+      await administer(world, host, "leave", "--keep-volumes");
+      return;
     case "remove":
       await administer(world, operatorFor(world, host), "remove-node", was.name);
       return was.isOn ? resetRemoved(world, host) : undefined;
@@ -73,16 +74,13 @@ export async function takeStep(world: World, before: Model, step: Step): Promise
     case "restore":
       return restore(world, was, options[0]!);
     case "rotate":
-      return void (await rotate(
-        world,
-        host,
-        "rotate-keys",
-        ...(options[0] === "immediate" ? ["--immediate"] : []),
-      ));
+      await rotate(world, host, "rotate-keys", ...(options[0] === "immediate" ? ["--immediate"] : []));
+      return;
     case "upgrade": {
       const force = model.machines.some(({ standing, isOn }) => !isOn && /member|stranded/.test(standing));
       const flags = ["--cluster", ...(force ? ["--force"] : []), ...timeout];
-      return void (await administer(world, host, "upgrade", (await nextRelease()).file, ...flags));
+      await administer(world, host, "upgrade", (await nextRelease()).file, ...flags);
+      return;
     }
   }
 }

@@ -14,7 +14,9 @@ export async function stopLab(lab: Lab, progress: (message: string) => void = ()
   await Promise.all(
     running.map(({ name }) => lab.stop(name).catch((error: unknown) => progress(errorMessage(error)))),
   );
-  await lab.powerOffAll(async (state) => void delete state.pause);
+  await lab.powerOffAll(async (state) => {
+    delete state.pause;
+  });
 }
 
 /**

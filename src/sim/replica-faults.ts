@@ -88,12 +88,16 @@ export const replicaFaults: Record<string, ReplicaFault> = {
     only: [],
   },
   "a flipped bit in the state stops the replica": {
-    patchMachine: ({ node, state }) => void (node ?? state.flipBit()),
+    patchMachine: ({ node, state }) => {
+      if (node === undefined) state.flipBit();
+    },
     only: ["crash", "powerCut"],
   },
   "a flipped bit in the state is not detected": {
     install: () => patchMethod(Store.prototype, "verifyRow", skipChecksum),
-    patchMachine: ({ node, state }) => void (node ?? state.flipBit()),
+    patchMachine: ({ node, state }) => {
+      if (node === undefined) state.flipBit();
+    },
     only: ["crash", "powerCut"],
   },
 };

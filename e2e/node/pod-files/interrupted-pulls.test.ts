@@ -40,7 +40,9 @@ function defineTests(binary: { containerdPath?: string }): void {
   before(async () => {
     dir = stack.adopt(await mkdtemp("/tmp/trivet-pulls-"), removeTree);
     await must("mount", ["-t", "tmpfs", "-o", "size=192m", "tmpfs", dir]);
-    stack.defer(async () => void (await must("umount", ["--lazy", dir])));
+    stack.defer(async () => {
+      await must("umount", ["--lazy", dir]);
+    });
     const settings = { dir, sandboxImage: pauseImageName, cniConfDir: join(dir, "cni"), ...binary };
     const containerd = stack.adopt(await startContainerd({ ...settings, logger: quiet }), (each) =>
       each.stop(),

@@ -33,7 +33,9 @@ export async function createDisk(
   const file = join(node.directory, `disk-${content}`);
   writeFileSync(file, content.repeat(4096));
   const loop = (await must("losetup", ["--find", "--show", file])).trim();
-  stack.defer(async () => void (await must("losetup", ["--detach", loop])));
+  stack.defer(async () => {
+    await must("losetup", ["--detach", loop]);
+  });
   const { rdev } = statSync(loop);
   const number = ["b", "7", String((rdev & 0xff) | ((rdev >>> 12) & 0xfff00))];
   return { number, plug: (name) => must("mknod", ["-m", "600", join(devDirectory, name), ...number]) };

@@ -119,8 +119,9 @@ async function prepare(cleanup: AsyncDisposableStack): Promise<Environment> {
   for (const parent of [cgroupParent, "/k8s.io"]) cleanup.defer(() => new Cgroups(parent).removeAll());
   const containers = await startContainers(directory, "10.199.78.0/24");
   cleanup.defer(() => containers.close());
-  const onLoopback = async (change: "add" | "del") =>
-    void (await must("ip", ["address", change, `${nodeAddress}/32`, "dev", "lo"]));
+  const onLoopback = async (change: "add" | "del") => {
+    await must("ip", ["address", change, `${nodeAddress}/32`, "dev", "lo"]);
+  };
   await onLoopback("add");
   cleanup.defer(() => onLoopback("del"));
   mkdirSync(join(directory, "logs"));

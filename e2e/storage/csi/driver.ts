@@ -128,8 +128,10 @@ function operations(
       } = request;
       if (!existsSync(path)) violations.push(`${path} does not exist`);
       if (await isMounted(path)) return;
-      if (!block && !mount?.fsType)
-        return void (await must("mount", ["--bind", await directory(request), path]));
+      if (!block && !mount?.fsType) {
+        await must("mount", ["--bind", await directory(request), path]);
+        return;
+      }
       if (!existsSync(image(request))) {
         await must("truncate", ["-s", String(imageBytes), `${image(request)}.new`]);
         if (mount) await must(`mkfs.${mount.fsType}`, [`${image(request)}.new`]);

@@ -111,7 +111,8 @@ export const concurrentCases: Cases = {
       if (!volumeContext["mute"]) return proceed();
       await mkdir(targetPath);
       servers.push(spawn("sh", ["-ec", script, targetPath], { stdio: "ignore" }));
-      return void (await waitFor("the mount", () => isMounted(targetPath)));
+      await waitFor("the mount", () => isMounted(targetPath));
+      return;
     });
     driver.faults.set("NodeUnpublishVolume", ({ targetPath }) =>
       must("umount", ["-cil", targetPath]).then(() => ({})),

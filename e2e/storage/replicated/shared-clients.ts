@@ -65,7 +65,11 @@ export class SharedClients {
     await guest.must(
       `systemd-run --collect --unit=${unit} flock ${await this.#lockPath(guest)} sleep infinity`,
     );
-    return { [Symbol.asyncDispose]: async () => void (await guest.run(`systemctl stop ${unit}`)) };
+    return {
+      [Symbol.asyncDispose]: async () => {
+        await guest.run(`systemctl stop ${unit}`);
+      },
+    };
   }
 
   async isLocked(guest: Guest): Promise<boolean> {

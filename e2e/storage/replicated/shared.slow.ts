@@ -70,7 +70,9 @@ async function assertPortsClosed(app: Scenario, clients: SharedClients): Promise
     `systemd-run --collect --unit=${unit} --socket-property=ListenStream=${drbdPort} sleep infinity`,
   );
   await using cleanup = new AsyncDisposableStack();
-  cleanup.defer(async () => void (await primary.run(`systemctl stop ${unit}.socket ${unit}.service`)));
+  cleanup.defer(async () => {
+    await primary.run(`systemctl stop ${unit}.socket ${unit}.service`);
+  });
   const ports = [kubeletPort, drbdPort, exportPort].map((port) => ({ name: `p${port}`, port }));
   await app.apply("v1", "Service", "primary", { ports });
   await cluster.apply({

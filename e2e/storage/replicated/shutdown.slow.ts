@@ -82,7 +82,9 @@ async function startOnLeader(app: Scenario, clients: SharedClients): Promise<voi
   const taintOthers = `taint nodes -l kubernetes.io/hostname!=${leader} follower:PreferNoSchedule`;
   await app.kubectl(taintOthers);
   await using cleanup = new AsyncDisposableStack();
-  cleanup.defer(async () => void (await app.kubectl(`${taintOthers}-`)));
+  cleanup.defer(async () => {
+    await app.kubectl(`${taintOthers}-`);
+  });
   const labels = { app: "unique" };
   const containers = [{ name: "app", image: postgresImage, command: ["sleep", "86400"] }];
   await app.apply("apps/v1", "StatefulSet", "unique", {

@@ -64,7 +64,13 @@ export async function startServer(
     probes.cancel();
     closeProxy();
   });
-  return { store, exited, stop: async () => void (await Promise.all([distribution.stop(), exited])) };
+  return {
+    store,
+    exited,
+    stop: async () => {
+      await Promise.all([distribution.stop(), exited]);
+    },
+  };
 }
 
 /** Returns the delay until the next run. Only the primary collects, and the standby replicates the deletions. */

@@ -29,7 +29,9 @@ export class AuditWebhook {
       ...options,
       batchDelayMs: 1000,
       retryMs: 10_000,
-      deliver: async (batch) => void (await this.#remote.post(eventList(batch), batchTimeoutMs)),
+      deliver: async (batch) => {
+        await this.#remote.post(eventList(batch), batchTimeoutMs);
+      },
       isPermanentError: (error) =>
         error instanceof WebhookError && [400, 413, 422].includes(error.status ?? 0),
     });

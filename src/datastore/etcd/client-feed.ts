@@ -108,7 +108,9 @@ export class Feed implements WatchHistory {
     this.#fragments = [];
     const { signal } = this.#stream;
     const onResponse = (response: WireWatchResponse): void => this.#onResponse(response);
-    const onClosed = (): void => void (signal.aborted || this.#onDisconnected());
+    const onClosed = (): void => {
+      if (!signal.aborted) this.#onDisconnected();
+    };
     this.#connection
       .stream("Watch", "Watch", watchRequest(this.#keys, this.#revision + 1), { onResponse, signal })
       .then(onClosed, onClosed);

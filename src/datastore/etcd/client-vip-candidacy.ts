@@ -39,7 +39,10 @@ export class VipCandidacy {
     const { leases } = this.#store;
     if (this.#lease !== undefined) {
       try {
-        if (durationMs > 0) return void (await leases.renew(this.#lease));
+        if (durationMs > 0) {
+          await leases.renew(this.#lease);
+          return;
+        }
         await leases.revoke(this.#lease);
       } catch (error) {
         if (!hasReason(error, "NotFound")) throw error;

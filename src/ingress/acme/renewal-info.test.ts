@@ -37,7 +37,14 @@ async function start(t: TestContext) {
   const url: string = `https://127.0.0.1:${await listen(t, https)}`;
   let elapsedMs = 0;
   const clock = Object.assign(new SimulatedClock(), { monotonicMs: () => elapsedMs });
-  const logger = { debug() {}, info() {}, warn: () => void state.warnings++, error() {} };
+  const logger = {
+    debug() {},
+    info() {},
+    warn: () => {
+      state.warnings++;
+    },
+    error() {},
+  };
   const schedule = new RenewalSchedule({ clock, logger }, fetchRenewalWindow);
   /** Returns the percentage of the lifetime at which the certificate is due. */
   async function dueAfter(minutes: number, change: Partial<typeof state> = {}): Promise<number> {

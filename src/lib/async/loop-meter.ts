@@ -17,8 +17,12 @@ export function loopMeter(metrics: Metrics, name: string): LoopMeter {
   const waits = time("workqueue_queue_duration_seconds", "Time that a key waits in the work queue.");
   const work = time("workqueue_work_duration_seconds", "Time taken to reconcile a key.");
   return {
-    added: () => void adds.value++,
-    retried: () => void retries.value++,
+    added: () => {
+      adds.value++;
+    },
+    retried: () => {
+      retries.value++;
+    },
     taken: (seconds) => waits.observe(seconds),
     worked: (seconds) => work.observe(seconds),
   };

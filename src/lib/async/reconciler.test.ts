@@ -45,7 +45,9 @@ function start(reconcile: () => Promise<number | void>) {
 
 test("several triggers are coalesced into one run", async () => {
   let runs = 0;
-  const { clock, reconciler } = start(async () => void runs++);
+  const { clock, reconciler } = start(async () => {
+    runs++;
+  });
   for (let at = 0; at < 5; at++) reconciler.trigger();
   await clock.advance(20);
   assert.equal(runs, 1);
@@ -85,7 +87,9 @@ test("a failed run is retried with backoff", async () => {
 
 test("the reconciler resyncs periodically until it is closed", async () => {
   let runs = 0;
-  const { clock, reconciler } = start(async () => void runs++);
+  const { clock, reconciler } = start(async () => {
+    runs++;
+  });
   reconciler.trigger();
   await clock.advance(20);
   await clock.advance(1000);
@@ -134,7 +138,9 @@ test("a run can choose the time of the next run", async () => {
 
 test("closing releases the callers of a run that has not started", async () => {
   let runs = 0;
-  const { reconciler } = start(async () => void runs++);
+  const { reconciler } = start(async () => {
+    runs++;
+  });
   await Promise.all([reconciler.runNow(), reconciler.runNow(), reconciler.close()]);
   await reconciler.runNow();
   assert.equal(runs, 1);

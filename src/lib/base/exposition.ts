@@ -55,7 +55,10 @@ export class Histogram {
     this.#sum += value;
     this.#count++;
     for (let bucket = 0; bucket < this.#bounds.length; bucket++)
-      if (value <= this.#bounds[bucket]!) return void this.#counts[bucket]!++;
+      if (value <= this.#bounds[bucket]!) {
+        this.#counts[bucket]!++;
+        return;
+      }
   }
 
   samples(labels: Record<string, string> = {}): Sample[] {

@@ -113,7 +113,9 @@ test("a process receives its arguments and environment, and no ignored or blocke
 
 test("a program is started from its own PATH without a fork", async (t) => {
   let forks = 0;
-  const countFork = () => void forks++;
+  const countFork = () => {
+    forks++;
+  };
   subscribe("child_process", countFork);
   t.after(() => unsubscribe("child_process", countFork));
   const env = { PATH: "/nonexistent:/usr/bin:/bin" };

@@ -66,7 +66,9 @@ export function dnsMeter(metrics: Metrics): DnsMeter {
   }));
   const incrementer = (name: string, help: string, labels = {}) => {
     const counter = count(name, help)(labels);
-    return () => void counter.value++;
+    return () => {
+      counter.value++;
+    };
   };
   return {
     panicked: incrementer("panics", "Requests that failed with an internal error."),
@@ -75,7 +77,9 @@ export function dnsMeter(metrics: Metrics): DnsMeter {
     }),
     allFailed: incrementer("forward_healthcheck_broken", "Requests for which all upstream servers failed."),
     rejected: incrementer("forward_max_concurrent_rejects", "Requests rejected at the concurrency limit."),
-    failed: (to) => void failures({ proxy_name: "forward", to }).value++,
+    failed: (to) => {
+      failures({ proxy_name: "forward", to }).value++;
+    },
     registerHostsGauges(entries, loadedAtMs) {
       metrics.gauge("coredns_hosts_entries", "Number of names and addresses in hosts.", () => entries);
       metrics.gauge(

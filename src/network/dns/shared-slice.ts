@@ -38,8 +38,9 @@ export function publishSharedSlice(
   const { client, nodeName, dnsServiceIP, isWorker, clock, logger } = options;
   const reconciler = (name: string, coalesceMs: number, reconcile: () => Promise<void>) =>
     new Reconciler({ name, clock, logger, coalesceMs, resyncMs: 86_400_000 }, reconcile);
-  const annotate = async (name: string, annotations: object): Promise<void> =>
-    void (await client.patch(slices, namespace, name, "merge", { metadata: { annotations } }));
+  const annotate = async (name: string, annotations: object): Promise<void> => {
+    await client.patch(slices, namespace, name, "merge", { metadata: { annotations } });
+  };
 
   const publisher = reconciler("publishing the kube-dns Service", 0, async () => {
     if (!informer.synced) return;
@@ -75,7 +76,9 @@ export function publishSharedSlice(
     () => logger.debug("the DNS server stopped before it listed the EndpointSlices"),
   );
   return {
-    close: async () => void (await Promise.all([publisher, ...refreshers].map((each) => each.close()))),
+    close: async () => {
+      await Promise.all([publisher, ...refreshers].map((each) => each.close()));
+    },
   };
 }
 

@@ -65,7 +65,9 @@ test("after its first second, a burst of pods of any size causes two transaction
     const { state, protect, advance, addRemotePod } = await start(t, true);
     await Promise.all([protect("selected", "10.42.0.2"), advance(2000)]);
     let transactions = 0;
-    state.nft = async () => void transactions++;
+    state.nft = async () => {
+      transactions++;
+    };
     // The status of this pod is stale, because a sandbox on this node has its address.
     await addRemotePod("client", "10.42.0.2");
     await addRemotePod("other", "10.42.2.1");

@@ -77,7 +77,9 @@ function clusterWith(
     degrade(now, starts);
     return now;
   }
-  const step = async (_title: string, work: () => Promise<string>) => void (await work());
+  const step = async (_title: string, work: () => Promise<string>) => {
+    await work();
+  };
   const run = (
     confirmLock = async () => {},
     rollbackRisks = async (_version: string): Promise<string[]> => [],

@@ -54,11 +54,18 @@ export function remoteSteps(name: string, connect: () => Promise<Duplex>): NodeS
       );
       return { ...facts, notReadyReason: trouble || undefined };
     },
-    stage: async (release, content) =>
-      void (await call({ step: "stage", release, sizeBytes: content?.sizeBytes ?? 0 }, content?.read())),
-    move: async (move) => void (await call({ step: "move", move })),
-    finish: async () => void (await call({ step: "finish" })),
-    reboot: async (bootId) => void (await call({ step: "reboot", bootId })),
+    stage: async (release, content) => {
+      await call({ step: "stage", release, sizeBytes: content?.sizeBytes ?? 0 }, content?.read());
+    },
+    move: async (move) => {
+      await call({ step: "move", move });
+    },
+    finish: async () => {
+      await call({ step: "finish" });
+    },
+    reboot: async (bootId) => {
+      await call({ step: "reboot", bootId });
+    },
   };
 }
 

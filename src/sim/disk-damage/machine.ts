@@ -97,7 +97,9 @@ export class FileMachine {
       isAlive,
       isPaused: () => false,
       later: (delayMs: number, action: () => void) => void clock.setTimer(delayMs, action),
-      now: (action: () => void) => void (isAlive() && action()),
+      now: (action: () => void) => {
+        if (isAlive()) action();
+      },
     };
     return {
       clock,

@@ -14,7 +14,9 @@ export class InFlightRequests {
 
   /** A streaming request, such as a watch, counts only until its response begins. */
   counting(handlers: Http1Handlers): Http1Handlers {
-    const finish = (): void => void this.#finished++;
+    const finish = (): void => {
+      this.#finished++;
+    };
     return {
       ...handlers,
       handle: (request, peer) => {

@@ -29,7 +29,9 @@ export class RouteTable {
     assert(Object.hasOwn(admits, route.access), `route ${route.path} does not declare who may use it`);
     const prefix = route.path.replace(/(?<=\/)\*$/, "");
     this.#routes.set(prefix, route);
-    return () => void (this.#routes.get(prefix) === route && this.#routes.delete(prefix));
+    return () => {
+      if (this.#routes.get(prefix) === route) this.#routes.delete(prefix);
+    };
   }
 
   /** Returns the route with the longest matching prefix. Its access applies before an inexact path gets 404. */

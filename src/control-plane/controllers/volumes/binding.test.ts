@@ -141,7 +141,9 @@ test("a PV is not released while only the cache lacks its PVC", () => {
   const world = new Fixture({ spec: { claimRef }, status: { phase: "Bound" } });
   const { claim } = world;
   world.remove(persistentVolumeClaims, "default/data");
-  world.reject = ({ type }) => void (type === "get" && world.put(persistentVolumeClaims, claim));
+  world.reject = ({ type }) => {
+    if (type === "get") world.put(persistentVolumeClaims, claim);
+  };
   assert.deepEqual(world.runOnce(volumeBinderController, "disk"), ["requeue after 1000 ms"]);
 });
 

@@ -57,7 +57,9 @@ export function Overview({ onShown }: { onShown: () => void }): View {
   const sources = [{ items: pods.value, error: pods.error }, nodes, deployments, claims, volumes];
   const isLoaded = sources.every(({ items, error }) => (items ?? error) !== undefined);
   const hasTimedOut = useElapsed(firstRenderTimeoutMs);
-  useEffect(() => void (isLoaded && onShown()), [isLoaded]);
+  useEffect(() => {
+    if (isLoaded) onShown();
+  }, [isLoaded]);
   const { overview } = texts;
   if (!isLoaded && !hasTimedOut) return div(".page", h(Heading, { title: overview.title }));
 

@@ -58,7 +58,9 @@ describe("a gRPC server", () => {
           return {
             onMessage: async () => undefined,
             onEnd: () => undefined,
-            onClose: () => void never.closed++,
+            onClose: () => {
+              never.closed++;
+            },
           };
         },
       },

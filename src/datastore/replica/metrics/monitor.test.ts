@@ -6,7 +6,9 @@ import type { ReplicaHandle } from "../types.ts";
 
 test("the replica thread summarizes slow requests, and reports the rest when it stops", async () => {
   const lines: Record<string, unknown>[] = [];
-  const warn = (message: string, fields = {}) => void (message === "slow request" && lines.push(fields));
+  const warn = (message: string, fields = {}) => {
+    if (message === "slow request") lines.push(fields);
+  };
   const cluster = await TestCluster.start(1, { logger: { ...testLogger("node0"), warn }, slowRequestMs: 0 });
   try {
     for (let at = 0; at < 50; at++) await cluster.handle(0).backend.range({ key: `k${at}` });

@@ -149,8 +149,10 @@ async function listen(t: TestContext, id: number, revocations = new Revocations(
   t.after(() => transport.close());
   const [unreachable, responders] = [new Set<number>(), new Set<number>()];
   transport.start({
-    onFrame: (from, [isResponse], reply) =>
-      void (isResponse ? responders.add(from) : reply(Uint8Array.of(1))),
+    onFrame: (from, [isResponse], reply) => {
+      if (isResponse) responders.add(from);
+      else reply(Uint8Array.of(1));
+    },
     onUnreachable: (peer) => void unreachable.add(peer),
   });
   async function call(to: number): Promise<void> {

@@ -38,7 +38,9 @@ export class TestNode implements Disposable {
   readonly #directory = mkdtempDisposableSync(join(tmpdir(), "trivet-certificates-"));
   readonly #keyJobs = new Set<number>();
   readonly #hook = createHook({
-    init: (id, type) => void (type === "KEYPAIRGENREQUEST" && this.#asyncJobs && this.#keyJobs.add(id)),
+    init: (id, type) => {
+      if (type === "KEYPAIRGENREQUEST" && this.#asyncJobs) this.#keyJobs.add(id);
+    },
     after: (id) => void this.#keyJobs.delete(id),
   }).enable();
   /** False while the test itself generates keys, which it does synchronously. */

@@ -106,7 +106,8 @@ test("systemd gets the watchdog back after a withdrawal or a stop, unless a pod 
 
   const stuck = new Host();
   stuck.canKill = false;
-  await Promise.all([(await stuck.start(["db-0"])).close(), stuck.resetsWithin(6000)]);
+  const started = await stuck.start(["db-0"]);
+  await Promise.all([started.close(), stuck.resetsWithin(6000)]);
   stuck.crash();
   assert.equal(await stuck.resetsWithin(fencingTimes.endedMs - 6000), true);
 });

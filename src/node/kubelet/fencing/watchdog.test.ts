@@ -28,7 +28,9 @@ async function find(present: Device[], loadable?: Device): Promise<string> {
       return {
         feed: (seconds) =>
           assert.ok(seconds >= (at(name).shortestSeconds ?? 1), `unsupported timeout of ${seconds} s`),
-        disarm: () => void (at(name).nowayout === "0" && armed.delete(name)),
+        disarm: () => {
+          if (at(name).nowayout === "0") armed.delete(name);
+        },
       };
     },
   })

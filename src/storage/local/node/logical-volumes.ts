@@ -15,8 +15,9 @@ export function createLvmMedium(tools: Tools): DiskMedium {
     tools.run(["lvm", ...args], { lock: volume.directory });
   const runLong = (volume: Volume, ...argv: string[]): Promise<string> =>
     tools.run(argv, { lock: volume.directory, isLong: true });
-  const activate = async (volume: Volume): Promise<void> =>
-    void (await lvm(volume, "lvchange", "--activate", "y", nameOf(volume)));
+  const activate = async (volume: Volume): Promise<void> => {
+    await lvm(volume, "lvchange", "--activate", "y", nameOf(volume));
+  };
 
   /**
    * Returns one field of a logical volume, or "" if the volume does not exist. Rejects if the volume group does not

@@ -152,7 +152,10 @@ export class Trash {
   async #sweepEntry(entry: Entry): Promise<void> {
     const { id, mark } = entry;
     const remainingMs = this.#remainingMs(entry);
-    if (remainingMs === 0) return void (await this.#purge(id, "its time in the trash has expired"));
+    if (remainingMs === 0) {
+      await this.#purge(id, "its time in the trash has expired");
+      return;
+    }
     if (mark.volumeGroup === undefined && (await isDiskLow(this.#pathOf(id))))
       return this.#purgeEarly(entry, "its disk is low on space");
     if (mark.remainingMs - remainingMs < saveIntervalMs) return;

@@ -48,8 +48,10 @@ export function* expand(
   const target = targetSizeOf(found);
   const sizeBytes = quantityValue(target);
   // Clear what remains from a request that has been reverted.
-  if (sizeBytes <= quantityValue(reached?.["storage"] ?? "0"))
-    return void (yield* updateResizeStatus(found, nowMs, allocatedResources ? { allocated: target } : {}));
+  if (sizeBytes <= quantityValue(reached?.["storage"] ?? "0")) {
+    yield* updateResizeStatus(found, nowMs, allocatedResources ? { allocated: target } : {});
+    return;
+  }
   const isNew = sizeBytes !== quantityValue(allocatedResources?.["storage"] ?? "0");
   // Quotas count the allocated size, so it is stored before the volume can grow.
   const claim = isNew ? yield* updateResizeStatus(found, nowMs, { ...inProgress, allocated: target }) : found;
@@ -58,7 +60,10 @@ export function* expand(
   const outcome = isReplicated(volume)
     ? yield* replication.growCopies(view, { id, sizeBytes })
     : yield* callNode(view, node, "grow", { id, sizeBytes });
-  if (outcome.state === "working") return void (yield* updateResizeStatus(claim, nowMs, inProgress));
+  if (outcome.state === "working") {
+    yield* updateResizeStatus(claim, nowMs, inProgress);
+    return;
+  }
   if (outcome.state !== "done") {
     const message = `resize volume "${keyOf(volume)}" failed: ${outcome.message}`;
     yield* record(claim, "Warning", "VolumeResizeFailed", message);

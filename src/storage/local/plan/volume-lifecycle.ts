@@ -59,10 +59,12 @@ export const volumeLifecycleController = (replication: LeaderHooks): Controller 
     if (volume === undefined || handle === undefined) return;
     if (shouldReclaim(volume)) return yield* reclaim(view, replication, name, handle);
     const { claimRef, persistentVolumeReclaimPolicy: policy } = volume.spec;
-    if (isDeleted(volume) && (claimRef?.uid === undefined || policy !== "Delete" || !isProvisioned(volume)))
-      return void (yield* updateMetadata(persistentVolumes, volume, {
+    if (isDeleted(volume) && (claimRef?.uid === undefined || policy !== "Delete" || !isProvisioned(volume))) {
+      yield* updateMetadata(persistentVolumes, volume, {
         finalizers: { [reclaimFinalizer]: false },
-      }));
+      });
+      return;
+    }
     yield* keepOutOfTrash(view, handle);
     const claim = view.get(persistentVolumeClaims, claimRef?.namespace, claimRef?.name ?? "");
     if (claim?.spec.volumeName !== name || claim.metadata.uid !== claimRef?.uid) return;

@@ -50,7 +50,9 @@ test("a difference is reported, and stays until the administrator chooses a copy
     /cancelled/,
   );
   await assert.rejects(
-    keep("n1", async () => void (await patchStatus({ epoch: 100 }))),
+    keep("n1", async () => {
+      await patchStatus({ epoch: 100 });
+    }),
     /have just changed/,
   );
   assert.equal(cluster.node("n2").volumes.get(id)?.corruptBlock, 1500);

@@ -282,10 +282,9 @@ export class NodeReplication {
     const hasGrown = (): boolean => deviceBytes(copy.minor) >= imageBytes;
     if (hasGrown()) return isServing(copy.minor);
     await allocateMetadata(volume);
-    await withLoopDevices(
-      volume,
-      async (_data, metadata) => void (await run("losetup", ["--set-capacity", metadata])),
-    );
+    await withLoopDevices(volume, async (_data, metadata) => {
+      await run("losetup", ["--set-capacity", metadata]);
+    });
     await (await SnapshotLayer.below(copy.minor))?.reset();
     if (readDrbdStatus()?.devices.get(copy.minor)?.link !== "Connected") return false;
     if (isServing(copy.minor)) await (await copy.drbd()).resize();

@@ -50,8 +50,10 @@ function* runPrimary(node: string, status: ReplicationStatus, copy: LocalCopy): 
   const peer = status.current.find((each) => each !== node);
   if (peer !== undefined && stateOf(copy) !== "Primary") {
     // A device that froze after its disk error is about to be abandoned, which ends the freeze.
-    if (copy.hasMissedWrites || mayHaveMissedWrites({ ...copy, wasFrozenFirst: device?.isFrozen === true }))
-      return void (yield* commitOnly(peer, status));
+    if (copy.hasMissedWrites || mayHaveMissedWrites({ ...copy, wasFrozenFirst: device?.isFrozen === true })) {
+      yield* commitOnly(peer, status);
+      return;
+    }
     // The disk may have failed to record an error, so a peer that has kept running gets the chance to take over.
     if (!copy.hasWaitedForPeer && !isIdle(status, peer)) return;
   }
@@ -82,8 +84,10 @@ function* runSecondary(node: string, status: ReplicationStatus, copy: LocalCopy 
     return;
   }
   // Any other secondary that has restarted may have lost its disk's write cache, or forgotten a disk error.
-  if (copy?.device === undefined || stateOf(copy) !== "Synced")
-    return void (yield* commitOnly(status.primary, status));
+  if (copy?.device === undefined || stateOf(copy) !== "Synced") {
+    yield* commitOnly(status.primary, status);
+    return;
+  }
   const hasPrimaryStopped =
     copy.device.peerDisk === "Failed" || reportOf(status, status.primary)?.state !== "Primary";
   if (!hasPrimaryStopped && status.desiredPrimary !== node) return;
