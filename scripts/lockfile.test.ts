@@ -9,6 +9,8 @@ import { describe, test } from "node:test";
 interface LockedPackage {
   resolved?: string;
   optionalDependencies?: Record<string, string>;
+  peerDependencies?: Record<string, string>;
+  peerDependenciesMeta?: Record<string, { optional?: boolean }>;
 }
 
 for (const file of ["package-lock.json", "site/package-lock.json"])
@@ -31,6 +33,16 @@ for (const file of ["package-lock.json", "site/package-lock.json"])
         [],
         `npm ci fails without these packages; run: node scripts/complete-lock-file.ts ${file}`,
       );
+    });
+
+    test("lists every required peer, which .npmrc keeps npm from adding", () => {
+      const missing = Object.values(packages).flatMap(
+        ({ peerDependencies = {}, peerDependenciesMeta = {} }) =>
+          Object.keys(peerDependencies).filter(
+            (name) => !peerDependenciesMeta[name]?.optional && !(`node_modules/${name}` in packages),
+          ),
+      );
+      assert.deepEqual(missing, []);
     });
 
     test("contains no registry URLs", () => {
