@@ -1,6 +1,7 @@
 /** Replaces pods in a large cluster of three control-plane nodes, and then kills the leader. */
 import { setTimeout as delay } from "node:timers/promises";
 import { createInformer } from "#kube/client/informer.ts";
+import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import * as resources from "#kube/kinds/resources.ts";
@@ -29,10 +30,11 @@ export async function measureChurn(
   { nodes, pods, seconds }: { nodes: number; pods: number; seconds: number },
 ): Promise<string[][]> {
   const { kubeconfig, nodes: servers } = labSummary(lab, { dataDir: defaultDataDir });
+  const { port } = new URL(readKubeconfig(kubeconfig).transport.endpoints[0]!);
   let writesMs: number[] = [];
   await using cluster = await addHollowNodes(kubeconfig, {
     nodes,
-    endpoints: servers.map(({ address }) => `https://${address}:6443`).toReversed(),
+    endpoints: servers.map(({ address }) => `https://${address}:${port}`).toReversed(),
     onWrite: (elapsedMs) => writesMs.push(elapsedMs),
   });
   const { client } = cluster;
