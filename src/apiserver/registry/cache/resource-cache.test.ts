@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import * as fc from "fast-check";
 import { configMap } from "#kube/kinds/core/config-map.ts";
 import { ObjectCodec } from "./entry.ts";
 import { ResourceCache } from "./resource-cache.ts";
@@ -30,4 +31,28 @@ test("the history keeps 1,024 to 2,047 events of objects of the usual size", () 
 test("the history keeps 4 to 8 MiB of large objects", () => {
   const lengths = historyLengths(1_000_000, 40).slice(10);
   assert.deepEqual([Math.min(...lengths), Math.max(...lengths)], [4, 8]);
+});
+
+test("a range at an earlier revision is the range that the cache had then", async () => {
+  const name = fc.constantFrom("a/1", "a/2", "b/1", "b/2", "c/1");
+  const changes = fc.array(fc.tuple(fc.constantFrom("put", "delete"), name), { maxLength: 30 });
+  await fc.assert(
+    fc.property(changes, name, name, (list, first, last) => {
+      const cache = new ResourceCache(codec, prefix);
+      const [start, end] = [prefix + first, prefix + last];
+      const value = codec.encode({ metadata: { name: "a" } });
+      const seen = list.map(([type, key], index) => {
+        const modRevision = index + 1;
+        cache.apply({
+          type,
+          kv: { key: prefix + key, value, modRevision, createRevision: 1, version: 1, lease: "0" },
+        });
+        return cache.list("").filter((each) => each.key >= start && each.key < end);
+      });
+      for (const [index, entries] of seen.entries())
+        assert.deepEqual(cache.rangeAt(index + 1, start, end), entries);
+      cache.expireHistory(list.length);
+      if (cache.lastChange > 0) assert.equal(cache.rangeAt(cache.lastChange - 1, start, end), undefined);
+    }),
+  );
 });

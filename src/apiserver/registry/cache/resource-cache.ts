@@ -43,6 +43,8 @@ export class ResourceCache {
   /** `#history` contains every event after this revision. */
   #historyFloor = 0;
   #lastChange = 0;
+  /** The history does not show when an object could not be decrypted. */
+  #wasUnreadable = false;
   readonly #watchers = new Set<CacheWatcher>();
   readonly #listeners = new Set<(event: CacheEvent) => void>();
 
@@ -95,6 +97,7 @@ export class ResourceCache {
     for (const kv of kvs) {
       const existing = before.get(kv.key);
       if (this.unreadable.track(kv)) {
+        this.#wasUnreadable = true;
         if (existing !== undefined) this.#entries.set(kv.key, existing);
         continue;
       }
@@ -141,7 +144,10 @@ export class ResourceCache {
     const { kv } = event;
     const previous = this.#entries.get(kv.key);
     if (previous !== undefined && previous.revision >= kv.modRevision) return;
-    if (this.unreadable.track(kv)) return this.terminateWatchers();
+    if (this.unreadable.track(kv)) {
+      this.#wasUnreadable = true;
+      return this.terminateWatchers();
+    }
     let change: CacheEvent;
     if (event.type === "put") {
       const entry = Entry.fromKeyValue(this.#codec, this.keyPrefix, kv);
@@ -181,6 +187,22 @@ export class ResourceCache {
     let start = this.#history.length;
     while (start > 0 && (this.#history[start - 1]?.revision ?? 0) > revision) start--;
     return this.#history.slice(start);
+  }
+
+  /**
+   * Returns the entries with start <= key < end as they were at `revision`, by undoing the later events. Returns
+   * undefined if the history cannot tell.
+   */
+  rangeAt(revision: number, start: string, end: string): readonly Entry[] | undefined {
+    const later = this.#wasUnreadable ? undefined : this.since(revision);
+    if (later === undefined) return undefined;
+    if (later.length === 0) return this.#ordered.between(start, end);
+    const earlier = new Map<string, Entry | undefined>();
+    for (const { entry, previous } of later)
+      if (entry.key >= start && entry.key < end) earlier.getOrInsert(entry.key, previous);
+    const entries = this.#ordered.between(start, end).filter(({ key }) => !earlier.has(key));
+    for (const entry of earlier.values()) if (entry !== undefined) entries.push(entry);
+    return entries.sort((left, right) => (left.key < right.key ? -1 : 1));
   }
 
   /** Drops the events up to and including `revision` from the history. */

@@ -120,10 +120,7 @@ async function pageOf(
   };
 }
 
-/**
- * Reads a page at a past revision. Uses the cache if the resource has not changed since then, and the datastore
- * otherwise.
- */
+/** Reads a page at a past revision: from the cache if its history goes back that far, and else from the datastore. */
 async function exactPage(
   core: ApiCore,
   request: ResourceRequest,
@@ -133,20 +130,21 @@ async function exactPage(
   startKey: string,
 ): Promise<ListPage> {
   const singleKey = selectedKey(request, options, stored);
-  if (stored.cache.lastChange <= revision && core.hub.revision >= revision) {
-    const all = cachedEntries(request, options, stored);
-    const rest = singleKey === undefined ? all.filter((entry) => entry.key >= startKey) : all;
-    // The cache does not track compaction, so an empty read checks that the revision has not expired.
-    if (revision < core.hub.revision) await readHistory(core, { key: stored.keyPrefix, revision });
-    return pageOf(core, request, options, stored, rest, revision);
-  }
-  const newest = await core.hub.waitForNewest();
-  if (revision > newest) throw tooLargeResourceVersion(revision, newest);
   const prefix = request.namespace === "" ? stored.keyPrefix : `${stored.keyPrefix}${request.namespace}/`;
   const range =
     singleKey === undefined
       ? { key: startKey === "" ? prefix : startKey, end: `${prefix.slice(0, -1)}0`, revision }
       : { key: singleKey, end: `${singleKey}\0`, revision };
+  if (core.hub.revision < revision) {
+    const newest = await core.hub.waitForNewest();
+    if (revision > newest) throw tooLargeResourceVersion(revision, newest);
+  }
+  const cached = stored.cache.rangeAt(revision, range.key, range.end);
+  if (cached !== undefined) {
+    // The cache does not track compaction, so an empty read checks that the revision has not expired.
+    if (revision < core.hub.revision) await readHistory(core, { key: stored.keyPrefix, revision });
+    return pageOf(core, request, options, stored, cached, revision);
+  }
   // One more than a page shows whether the list continues.
   const limit =
     selectsEverything(options) && options.limit > 0 && options.limit < 2 ** 31 ? options.limit + 1 : 0;
