@@ -55,7 +55,9 @@ export function createInformer<T extends KubeObject = KubeObject>(
 }
 
 export function dropManagedFields<T extends KubeObject>(object: T): T {
-  delete object.metadata.managedFields;
+  // After `delete`, V8 would store the metadata as a hash table, which is larger and slower.
+  const { managedFields, ...metadata } = object.metadata;
+  if (managedFields !== undefined) object.metadata = metadata;
   return object;
 }
 
