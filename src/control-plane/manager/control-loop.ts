@@ -12,13 +12,14 @@ import { StatusError, toError } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { lanes, WorkQueue } from "#lib/async/work-queue.ts";
 import type { Lane } from "#lib/async/work-queue.ts";
+import { keyOf } from "#control-plane/controllers/controller.ts";
 import type { Action, Controller } from "#control-plane/controllers/controller.ts";
 import { isNamespaceTerminating } from "#control-plane/controllers/workloads/pod-control.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
+import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import type { Executor } from "./executor.ts";
 import { loopMeter } from "#lib/async/loop-meter.ts";
 import type { LoopMeter } from "#lib/async/loop-meter.ts";
-import type { SharedView } from "./shared-view.ts";
+import type { ChangeHandler, SharedView } from "./shared-view.ts";
 
 export interface ControlLoopOptions {
   controller: Controller;
@@ -59,13 +60,16 @@ export class ControlLoop {
     const { name, cooldownMs = 0, backoff } = options.controller;
     this.#meter = options.metrics && loopMeter(options.metrics, name);
     this.#queue = new WorkQueue({ clock: options.clock, cooldownMs, ...backoff, meter: this.#meter });
-    this.#subscribe();
-    this.#unsubscribe = options.controller.subscribe?.((key) => this.add(key), options.view);
+    const { controller, view } = options;
+    for (const { resource } of controller.triggers) view.ensure(resource);
+    for (const resource of controller.reads ?? []) view.ensure(resource);
+    this.#unsubscribe = controller.subscribe?.((key) => this.add(key), view);
   }
 
-  /** Starts the workers. The keys of all cached objects are already queued at this point. */
+  /** Treats all cached objects as added, and starts the workers. */
   start(): void {
     const { controller } = this.#options;
+    this.#subscribe();
     for (const key of controller.initialKeys ?? []) this.add(key);
     const { concurrency = 1 } = controller;
     for (const lane of lanes) for (let worker = 0; worker < concurrency; worker++) void this.#runWorker(lane);
@@ -93,25 +97,41 @@ export class ControlLoop {
   #subscribe(): void {
     const { controller, view } = this.#options;
     for (const trigger of controller.triggers) {
-      view.ensure(trigger.resource);
       const enqueue = (object: KubeObject | undefined): void => {
         if (object === undefined) return;
         for (const key of trigger.keys(object, view))
           this.#queue.addAfter(key, trigger.delayMs ?? 0, "changed");
       };
-      view.onChange(trigger.resource, (_resource, object, old) => {
+      const onChange = this.#guarded((_resource, object, old) => {
         if (trigger.when?.(object, old) === false) return;
         enqueue(object);
         enqueue(old);
       });
+      view.onChange(trigger.resource, onChange);
+      this.#replay(trigger.resource, onChange);
     }
-    for (const resource of controller.reads ?? []) view.ensure(resource);
     const { allResources } = controller;
-    if (allResources !== undefined) {
-      view.onAnyChange((resource, object, old) => {
-        for (const key of allResources.keys(resource, object, old, view)) this.#queue.add(key);
-      });
-    }
+    if (allResources === undefined) return;
+    const onChange = this.#guarded((resource, object, old) => {
+      for (const key of allResources.keys(resource, object, old, view)) this.#queue.add(key);
+    });
+    view.onAnyChange(onChange);
+    for (const resource of view.resources()) this.#replay(resource, onChange);
+  }
+
+  /** An object on which a trigger fails must not keep other objects or controllers from being handled. */
+  #guarded(onChange: ChangeHandler): ChangeHandler {
+    return (resource, object, old) => {
+      try {
+        onChange(resource, object, old);
+      } catch (error) {
+        this.#log(keyOf((object ?? old)!), toError(error));
+      }
+    };
+  }
+
+  #replay(resource: Resource, onChange: ChangeHandler): void {
+    for (const object of this.#options.view.list(resource)) onChange(resource, object, undefined);
   }
 
   async #runWorker(lane: Lane): Promise<void> {

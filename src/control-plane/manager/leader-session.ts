@@ -9,7 +9,7 @@ import { disabledLoops } from "#kube/contracts/controller-selection.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { apiServices, configMaps, customResourceDefinitions } from "#kube/kinds/resources.ts";
 import type { NodeSignalSource } from "#control-plane/controllers/nodes/node-signals.ts";
-import { ControlLoop } from "./control-loop.ts";
+import { ControlLoop, timeSliceMs, yieldToEventLoop } from "./control-loop.ts";
 import { controllersFor } from "./control-loops.ts";
 import { discover } from "./discovery.ts";
 import { Executor } from "./executor.ts";
@@ -104,7 +104,7 @@ export class LeaderSession {
   }
 
   async #start(restart: () => void): Promise<void> {
-    const { logger } = this.#options;
+    const { clock, logger } = this.#options;
     await this.#view.whenSynced(this.#view.resources());
     if (this.#isStopped) return;
     this.#disabled = this.#readDisabled();
@@ -115,9 +115,14 @@ export class LeaderSession {
         if (!this.#isStopped && this.#readDisabled().join() !== this.#disabled.join()) restart();
       });
     });
-    for (const loop of [...this.#loops, this.#scheduler])
+    // In a large cluster, the controllers take seconds to queue all objects. The scheduler does not wait for that.
+    for (const loop of [this.#scheduler, ...this.#loops]) {
+      const startMs = clock.monotonicMs();
       if (this.#disabled.includes(loop.name)) loop.stop();
       else loop.start();
+      if (clock.monotonicMs() - startMs > timeSliceMs) await yieldToEventLoop();
+      if (this.#isStopped) return;
+    }
     if (this.#disabled.length > 0)
       logger.info("some controllers are disabled", { names: this.#disabled.join() });
     logger.info("started controllers and scheduler", { term: this.term });

@@ -215,6 +215,16 @@ test("server-side apply and the scheduler set a field manager, and other writes 
   await manager.close();
 });
 
+test("an object on which a trigger fails stops no controller", async (t) => {
+  const { api, lead } = start(t);
+  putNamespace(api, "a");
+  const spec = { nodeName: "a", containers: null };
+  api.put("pods", { metadata: { name: "p", namespace: "a" }, spec, status: { phase: "Succeeded" } });
+  lead({ leading: true, term: 1 });
+  await until(() => api.get("serviceaccounts", "a/default") !== undefined, "the service account");
+  await until(() => api.requests.some((each) => /^POST .*leases/.test(each)), "the last controller");
+});
+
 test("a rejected request is retried", async (t) => {
   const { api, manager, lead } = start(t);
   let failuresLeft = 3;
