@@ -1,7 +1,6 @@
 /** Replaces pods in a large cluster of three control-plane nodes, and then kills the leader. */
 import { setTimeout as delay } from "node:timers/promises";
 import { createInformer } from "#kube/client/informer.ts";
-import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import * as resources from "#kube/kinds/resources.ts";
@@ -11,6 +10,7 @@ import { isReady, readClusterStatus } from "#lab/drill/cluster.ts";
 import type { Lab } from "#lab/lab.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { defaultDataDir } from "#lib/host/paths.ts";
+import { requireNode } from "#ops/admin-client/node-access.ts";
 import { quiet } from "../../e2e/harness/containers.ts";
 import { waitFor } from "../../e2e/harness/harness.ts";
 import { logProgress } from "../datastore/options.ts";
@@ -30,7 +30,7 @@ export async function measureChurn(
   { nodes, pods, seconds }: { nodes: number; pods: number; seconds: number },
 ): Promise<string[][]> {
   const { kubeconfig, nodes: servers } = labSummary(lab, { dataDir: defaultDataDir });
-  const { port } = new URL(readKubeconfig(kubeconfig).transport.endpoints[0]!);
+  const { api: port } = requireNode(servers[0]!.dataDir).ports;
   let writesMs: number[] = [];
   await using cluster = await addHollowNodes(kubeconfig, {
     nodes,
