@@ -7,13 +7,14 @@ import { pipeline } from "node:stream";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
-import { setDefaultCACertificates } from "node:tls";
+import { setImmediate } from "node:timers/promises";
+import { connect, setDefaultCACertificates } from "node:tls";
 import { RemoteClient } from "#apiserver/webhook/remote.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { AcmeSession } from "#ingress/acme/session.ts";
 import { HttpClient } from "./client.ts";
 import { listen, startProxy } from "./loopback-servers.test-support.ts";
-import { responseTo } from "./request.ts";
+import { asNewConnection, openRequest, responseTo } from "./request.ts";
 
 const authority = await createAuthority("test", 1);
 const hosts = ["site.test", "127.0.0.1"];
@@ -92,4 +93,15 @@ test("OIDC, webhook and ACME requests use the host's proxy", async (t) => {
   assert.equal((await new RemoteClient({}).call({ url, timeoutMs: 60_000 })).status, 418);
   await assert.rejects(new AcmeSession({ directory: url.href }, key, t.signal).open(), /418: site.test/);
   assert.equal(proxy.requests.length, 2);
+});
+
+test("unread session tickets do not fail the first request on an established connection", async (t) => {
+  const server = https.createServer({ cert, key }, echo);
+  const socket = connect({ host: "127.0.0.1", port: await listen(t, server) });
+  t.after(() => socket.destroy());
+  await once(server, "secureConnection");
+  // The server has now sent its tickets, and the client reads them only in the next turn of the event loop.
+  await setImmediate();
+  const request = openRequest({ protocol: "http:", createConnection: () => asNewConnection(socket) });
+  assert.equal((await responseTo(request)).statusCode, 418);
 });

@@ -15,7 +15,7 @@ import { hostEnvironment } from "./host-environment.ts";
 import { proxyFor } from "./proxy-rules.ts";
 import type { Address } from "./proxy-rules.ts";
 import { connectToProxy, isSocks, openTunnel, proxyHeaders } from "./proxy-tunnel.ts";
-import { openRequest } from "./request.ts";
+import { asNewConnection, openRequest } from "./request.ts";
 
 const defaultTunnelTimeoutMs = 30_000;
 
@@ -67,7 +67,7 @@ export class HttpClient {
     if (proxy !== undefined)
       agent.createConnection = (options, done) => {
         callbackify(connectThrough)(proxy, isTls, options as ConnectOptions, (error, socket) =>
-          done?.(error, error ? socket : socket.setTimeout(options.timeout ?? 0)),
+          done?.(error, error ? socket : asNewConnection(socket).setTimeout(options.timeout ?? 0)),
         );
         return undefined;
       };

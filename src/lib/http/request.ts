@@ -5,6 +5,7 @@
  */
 import type { ClientRequest, IncomingHttpHeaders, IncomingMessage } from "node:http";
 import https from "node:https";
+import type { Socket } from "node:net";
 import { hasCode, StatusError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { nodeHttp } from "./builtin.ts";
@@ -113,4 +114,18 @@ export async function readJsonRequest(request: IncomingMessage, maxBytes: number
       ? new StatusError("BadRequest", "the body is not JSON", { cause })
       : cause;
   }
+}
+
+/**
+ * Prepares a socket that is already connected for its first request. Node takes unread input for a stale response, and
+ * fails the request with "socket hang up". On a new connection, that input is part of TLS, such as session tickets.
+ * Node has no public option for this. The check applies again once a response has arrived.
+ */
+export function asNewConnection(socket: Socket): Socket {
+  const handle = Reflect.get(socket, "_handle") as { hasPendingRead?(): boolean } | null | undefined;
+  const hasPendingRead = handle?.hasPendingRead?.bind(handle);
+  const { bytesRead } = socket;
+  if (handle && hasPendingRead)
+    handle.hasPendingRead = () => socket.bytesRead > bytesRead && hasPendingRead();
+  return socket;
 }

@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import { maxHeadBytes } from "#lib/base/request-heads.ts";
-import { openRequest, responseTo } from "#lib/http/request.ts";
+import { asNewConnection, openRequest, responseTo } from "#lib/http/request.ts";
 import type { ApiResponse } from "../api-core.ts";
 import { writeHead } from "./raw-response.ts";
 import { endToEndHeaders, framingHeaders, headersToForward } from "./relayed-headers.ts";
@@ -105,7 +105,7 @@ function open(
     headers: { host, ...headers },
     signal,
     maxHeaderSize: maxHeadBytes,
-    createConnection: () => socket,
+    createConnection: () => asNewConnection(socket),
   });
 }
 
