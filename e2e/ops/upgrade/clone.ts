@@ -52,8 +52,6 @@ from='${earlierPackages}'
 cmp -s package-lock.json "$from/package-lock.json" || from='${root}'
 mkdir -p node_modules
 rm -rf node_modules/* node_modules/.[!.]*
-ln -s "$from"/node_modules/* node_modules
-rm -f node_modules/node
-ln -s '${root}/node_modules/node' '${root}/node_modules/.bin' node_modules
+ln -s "$from"/node_modules/* "$from/node_modules/.bin" node_modules
 `;
 }

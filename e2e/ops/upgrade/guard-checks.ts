@@ -1,12 +1,13 @@
 /** Tests that an upgrade from 0.4.0 names the workloads that the security fixes affect, and changes no node. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Lab } from "#lab/lab.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { imageWith } from "../../harness/custom-image.ts";
-import { launcher, waitTimeoutMs } from "../../harness/harness.ts";
+import { launcher, must, waitTimeoutMs } from "../../harness/harness.ts";
 import type { Kubectl } from "../../harness/harness.ts";
+import { changedPackage } from "./releases.ts";
 
 interface Cluster {
   lab: Lab;
@@ -30,7 +31,15 @@ const podsOn = (node: string) =>
   );
 
 export async function testGuardChecks(cluster: Cluster): Promise<void> {
-  const { lab, kubectl, earlierLauncher, nextPackage } = cluster;
+  const { lab, kubectl, earlierLauncher } = cluster;
+  // An npm package has no Node.js. This one names the earlier release's, so that its checks run as an archive's would.
+  const earlierNode = await must(join(dirname(earlierLauncher), "node_modules/.bin/node"), [
+    "-p",
+    "process.versions.node",
+  ]);
+  const nextPackage = await changedPackage(cluster.nextPackage, "release.json", (text) =>
+    JSON.stringify({ ...(JSON.parse(text) as object), nodeVersion: earlierNode.trim() }),
+  );
   /** Returns both output streams, which go to a pipe. */
   const upgrade = (program: string, ...args: string[]) =>
     lab.mustRun("n1", ["sh", "-c", '"$@" 2>&1 | cat', "sh", program, "upgrade", ...args], {

@@ -34,22 +34,17 @@ export function skipUnlessCommit(commit: string): string | false {
   );
 }
 
-/** Installs each earlier commit's npm dependencies. Call it before entering the test sandbox, which has no network. */
+/** Installs each earlier commit's npm dependencies, with its Node.js. Call it before entering the test sandbox, which has no network. */
 export async function installEarlierDependencies(): Promise<void> {
   for (const { commit } of earlierCommits) {
     const prefix = packagesOf(commit);
-    if (skipUnlessCommit(commit) || existsSync(join(prefix, "node_modules/.package-lock.json"))) continue;
+    if (skipUnlessCommit(commit) || existsSync(join(prefix, "node_modules/node/bin/node"))) continue;
     await extract(commit, prefix, "package.json", "package-lock.json");
-    await must("npm", ["ci", "--prefix", prefix, "--omit=dev", "--ignore-scripts", "--no-audit"], {
-      timeoutMs: 600_000,
-    });
+    await must("npm", ["ci", "--prefix", prefix, "--omit=dev", "--no-audit"], { timeoutMs: 600_000 });
   }
 }
 
-/**
- * Extracts a commit and returns the path of its `trivet` script. It runs on this checkout's Node.js, with its own
- * compile cache.
- */
+/** Extracts a commit and returns the path of its `trivet` script. It runs on the Node.js that it pins. */
 export async function checkOut(commit: string, directory: string): Promise<string> {
   const installed = join(packagesOf(commit), "node_modules");
   assert.ok(
@@ -58,10 +53,8 @@ export async function checkOut(commit: string, directory: string): Promise<strin
   );
   await extract(commit, directory, "trivet", "package.json", "src");
   mkdirSync(join(directory, "node_modules"));
-  for (const name of readdirSync(installed)) {
-    const from = ["node", ".bin"].includes(name) ? join(root, "node_modules") : installed;
-    symlinkSync(join(from, name), join(directory, "node_modules", name));
-  }
+  for (const name of readdirSync(installed))
+    symlinkSync(join(installed, name), join(directory, "node_modules", name));
   return join(directory, "trivet");
 }
 
