@@ -17,6 +17,7 @@ import type { Command } from "commander";
 import { createProgram } from "#cli/program.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
 import { openLab } from "#lab/lab.ts";
+import { version } from "#lib/base/version.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { hasKubectl, launcher, root, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
@@ -63,6 +64,8 @@ const cases: Case[] = [
   { line: "enable metrics" },
   { line: "upgrade --cluster", refusal: /another upgrade is running/, prepare: holdUpgradeLease },
   { line: "upgrade --cluster" },
+  { line: "reboot --cluster", refusal: /might not return from a reboot/ },
+  { line: "reboot --cluster --required" },
   {
     line: "migrate --from microk8s --yes",
     refusal: /another "trivet migrate"/,
@@ -210,7 +213,8 @@ async function holdLock(name: string): Promise<() => void> {
 
 /** Renews the Lease as a running upgrade does. */
 async function holdUpgradeLease(): Promise<() => Promise<void>> {
-  const metadata = { namespace: "kube-system", name: "trivet-upgrade" };
+  const annotations = { "upgrade.trivet.dev/version": version };
+  const metadata = { namespace: "kube-system", name: "trivet-upgrade", annotations };
   await lab.kubectl.apply({
     apiVersion: "coordination.k8s.io/v1",
     kind: "Lease",
