@@ -2,7 +2,7 @@
  * Makes the scheduler's requests for pods, volumes and events. Each write is fenced, and its response enters the view,
  * so that the next decision sees it. No request starts after `close`.
  */
-import assert from "node:assert/strict";
+import { assert } from "#lib/base/assert.ts";
 import { disruptionTarget, podCondition } from "#control-plane/controllers/pod.ts";
 import { preemptionReason } from "#control-plane/scheduler/preemption.ts";
 import {

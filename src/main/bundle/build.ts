@@ -120,10 +120,22 @@ function writeChunk(directory: string, { fileName, code, map }: OutputChunk): vo
     const { generatedLine, originalSource = "", originalLine = 0 } = found;
     positions.lines.push([positions.sources.indexOf(originalSource), originalLine + 1]);
     // No mapping starts on a line within a template literal, which must stay as it is.
-    return generatedLine === line ? text.slice(indentation) : text;
+    return withoutBuiltinImport(generatedLine === line ? text.slice(indentation) : text);
   });
   writeFileSync(join(directory, fileName), lines.join("\n"));
   writeFileSync(join(directory, `${fileName}.json`), JSON.stringify(positions));
+}
+
+/**
+ * An ES import of a built-in module evaluates all of its lazy exports, such as the ZIP reader of node:zlib. Chunks import
+ * each other without cycles, so no code runs before these constants are set.
+ */
+function withoutBuiltinImport(line: string): string {
+  const [, whole, names, module] =
+    /^import (?:\* as )?(?:([\w$]+),? )?(?:\{ (.*) \} )?from ("node:[\w/]+");$/.exec(line) ?? [];
+  if (module === undefined) return line;
+  const targets = [whole, names && `{${names.replaceAll(" as ", ":")}}`].filter(Boolean);
+  return `const ${targets.map((target) => `${target}=process.getBuiltinModule(${module})`).join()};`;
 }
 
 if (import.meta.main)
