@@ -67,7 +67,7 @@ function follow(packet: Packet, own: Cidr, { routes, rules }: Tables): Diversion
     );
     if (route === undefined) {
       if (rule.target === routingTables.main && own.bits > rule.suppressedLength) return undefined;
-    } else if (endsLookup(route, rule, own)) return { address, rule, route };
+    } else if (endsLookup(route, rule)) return { address, rule, route };
     else if (route.table === routingTables.main) thrown = { address, rule, route };
   }
   return thrown;
@@ -82,10 +82,9 @@ function matches(rule: Rule, { to, from }: Packet): boolean {
   return isSelected !== rule.isInverted;
 }
 
-/** For IPv4, the kernel never suppresses a route that rejects. */
-function endsLookup(route: Route, { suppressedLength }: Rule, { family }: Cidr): boolean {
-  if (route.type === "throw") return false;
-  return bitsOf(route) > suppressedLength || (route.type === "reject" && family === 4);
+/** A route that rejects is never suppressed. Older kernels do suppress it for IPv6, but a kernel update ends that. */
+function endsLookup(route: Route, { suppressedLength }: Rule): boolean {
+  return route.type === "reject" || (route.type !== "throw" && bitsOf(route) > suppressedLength);
 }
 
 function bitsOf({ destination }: Route): number {

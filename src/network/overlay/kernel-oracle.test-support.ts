@@ -7,7 +7,9 @@ import { execFileSync, spawnSync } from "node:child_process";
 import * as fc from "fast-check";
 import { chooseRanges } from "#cluster/state/ranges.ts";
 import { nthAddressInCidr } from "#kube/kinds/ip-families.ts";
+import { parseCidr } from "#kube/kinds/ip.ts";
 import { findDiversion } from "./diversions.ts";
+import type { Diversion } from "./diversions.ts";
 import { readHostNetwork } from "./host-networks.ts";
 import { rangeRater } from "./range-conflicts.ts";
 
@@ -79,13 +81,32 @@ for (const { flag, node, subnetBits, range, quarters, catchAlls, others } of fam
     .array(fc.tuple(fc.constantFrom("", "", "", "not"), selector, action), { maxLength: 5 })
     .map((all) => all.map((parts, index) => `rule add priority ${100 + index} ${parts.join(" ")}`));
 
-  // A diversion is reported exactly if the kernel does not deliver a part of the range to the bridge.
   const probes = quarters.map((each) => nthAddressInCidr(each, 5));
+  const lookUp = (lines: string[]) => {
+    ip([...reset, ...lines, `route add ${range} dev trivet0`]);
+    return {
+      devices: route(probes, `from ${node}`),
+      diversion: findDiversion(range, readHostNetwork(), node),
+    };
+  };
+
+  // Kernels differ in whether they suppress an IPv6 route that rejects. Trivet reports it on all of them.
+  const suppressedReject = lookUp([
+    `route add unreachable ${catchAlls[0]} table 51`,
+    "rule add priority 100 lookup 51 suppress_prefixlength 0",
+  ]);
+  assert.equal(suppressedReject.diversion?.route?.type, "reject");
+  const isSuppressedByKernel = ({ route: found, rule }: Diversion): boolean =>
+    flag === "-6" &&
+    suppressedReject.devices.size > 0 &&
+    found?.type === "reject" &&
+    parseCidr(found.destination)!.bits <= rule.suppressedLength;
+
+  // Otherwise, a diversion is reported exactly if the kernel does not deliver a part of the range to the bridge.
   await fc.assert(
     fc.property(routes, rules, (routeLines, ruleLines) => {
-      ip([...reset, ...routeLines, ...ruleLines, `route add ${range} dev trivet0`]);
-      const devices = route(probes, `from ${node}`);
-      const diversion = findDiversion(range, readHostNetwork(), node);
+      const { devices, diversion } = lookUp([...routeLines, ...ruleLines]);
+      fc.pre(diversion === undefined || !isSuppressedByKernel(diversion));
       assert.equal(
         diversion === undefined,
         probes.every((each) => devices.get(each) === "trivet0"),
