@@ -14,7 +14,10 @@ const sources = {
 
     // A comment, which the bundle drops.
     console.log(import.meta.dirname, import.meta.main, data.text, \`a
-\tb\`);
+\tb
+import { c } from "node:os";
+\${process.argv.length}
+\`);
     new Worker(threadUrl);`,
   "data.json": '{ "text": "é" }',
   "datastore/replica/start.ts": 'export const threadUrl = new URL("./thread.ts", import.meta.url);',
@@ -40,8 +43,8 @@ test("bundled modules find their files and their thread, and a stack names the s
     env: { TRIVET_ROOT: tree },
     encoding: "utf8",
   });
-  assert.equal(stdout, `${tree}/src/main false é a\n\tb\n`);
+  assert.equal(stdout, `${tree}/src/main false é a\n\tb\nimport { c } from "node:os";\n2\n\n`);
   assert.ok(stderr.includes(`failLoudly (${tree}/src/datastore/replica/lazy.ts:4)`), stderr);
   for (const file of globSync("*.mjs", { cwd: join(tree, "bundle") }))
-    assert.doesNotMatch(readFileSync(join(tree, "bundle", file), "utf8"), /A comment/);
+    assert.doesNotMatch(readFileSync(join(tree, "bundle", file), "utf8"), /\/\/ /);
 });

@@ -52,6 +52,7 @@ async function bundle(options: BundleOptions, entries: Record<string, string>): 
       // The bundle runs only `trivet serve`.
       external: [`#cli/program${extension}`],
       checks: { pluginTimings: false },
+      experimental: { attachDebugInfo: "none" },
       plugins: [ownModules(options, path)],
     });
     const { output } = await build.generate({
@@ -114,13 +115,16 @@ function ownModules({ tree, extension, directory }: BundleOptions, entryPoint: s
 function writeChunk(directory: string, { fileName, code, map }: OutputChunk): void {
   const sourceMap = map && new SourceMap(JSON.parse(map.toString()) as SourceMapPayload);
   const positions: SourcePositions = { sources: map?.sources.map(String) ?? [], lines: [] };
-  const lines = code.split("\n").map((text, line) => {
+  const texts = code.split("\n");
+  const importCount = texts.findIndex((text) => !text.startsWith("import "));
+  const lines = texts.map((text, line) => {
     const indentation = text.search(/[^\t]|$/);
     const found: Partial<SourceMapping> = sourceMap?.findEntry(line, indentation) ?? {};
-    const { generatedLine, originalSource = "", originalLine = 0 } = found;
+    const { generatedLine, generatedColumn, originalSource = "", originalLine = 0 } = found;
     positions.lines.push([positions.sources.indexOf(originalSource), originalLine + 1]);
-    // No mapping starts on a line within a template literal, which must stay as it is.
-    return withoutBuiltinImport(generatedLine === line ? text.slice(indentation) : text);
+    if (line < importCount) return withoutBuiltinImport(text);
+    // Tabs in a template literal must stay. No mapping starts right after them, but one can start before them.
+    return generatedLine === line && generatedColumn === indentation ? text.slice(indentation) : text;
   });
   writeFileSync(join(directory, fileName), lines.join("\n"));
   writeFileSync(join(directory, `${fileName}.json`), JSON.stringify(positions));
