@@ -22,7 +22,7 @@ const addRow = (...row: string[]): void => {
   logProgress(row.join(": "));
 };
 
-const server = new ApiProcess(true);
+const server = new ApiProcess({ isProbed: true });
 process.once("exit", () => server.remove());
 await server.start();
 let connections = new Connections(server.credentials);

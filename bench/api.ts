@@ -6,6 +6,7 @@
  *
  *     npm run bench -- api [--quick] [--rounds 7]
  *     npm run bench -- api --lab         # one of three complete nodes; needs root
+ *     npm run bench -- api --beside DIR  # another checkout in place of kube-apiserver
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -16,12 +17,12 @@ import { parseArgs } from "node:util";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { canUseConda } from "../scripts/test-programs/conda.ts";
 import { startUpstream, upstreamPrograms } from "../scripts/upstream.ts";
-import type { Upstream } from "../scripts/upstream.ts";
 import { ApiProcess, startCannedServer } from "./api/server.ts";
 import { formatSpeedup, formatMedian, runAlternating } from "./api/alternating-rounds.ts";
+import type { TargetServer } from "./api/alternating-rounds.ts";
 import { credentialsOf } from "../scripts/kubeconfig.ts";
 import { enterLoopbackNamespace } from "../scripts/loopback.ts";
-import { logProgress } from "./datastore/options.ts";
+import { launcherOf, logProgress } from "./datastore/options.ts";
 import { memoryOf } from "./datastore/process-memory.ts";
 import { median, printTable } from "./table.ts";
 
@@ -31,6 +32,7 @@ const { values } = parseArgs({
     lab: { type: "boolean", default: false },
     seconds: { type: "string" },
     rounds: { type: "string" },
+    beside: { type: "string" },
   },
 });
 const { quick } = values;
@@ -41,13 +43,72 @@ const settleMs = quick ? 2000 : 20_000;
 const megabytes = (...pids: number[]): string =>
   `${pids.reduce((sum, pid) => sum + memoryOf(pid).residentMb, 0).toFixed(0)} MB`;
 
+interface Server extends TargetServer {
+  /** The time of a start with existing data. */
+  readyMs: number;
+}
+
 async function measureOneNode(): Promise<void> {
-  if (!upstreamPrograms.isInstalled && canUseConda) {
+  const { beside } = values;
+  if (beside === undefined && !upstreamPrograms.isInstalled && canUseConda) {
     logProgress("downloading kube-apiserver and etcd (150 MB)");
     await upstreamPrograms.install();
   }
   if (upstreamPrograms.isInstalled) enterLoopbackNamespace();
-  const server = new ApiProcess();
+  const own = new ApiProcess();
+  const server = await startTrivet(own);
+  const baseline = await (beside === undefined
+    ? startKubeApiServer()
+    : startTrivet(new ApiProcess({ launcher: launcherOf(beside) })));
+  const canned = await startCannedServer(own, size.objects);
+  const memory = (label: string): string[] => [
+    label,
+    megabytes(...server.pids),
+    baseline ? megabytes(...baseline.pids) : "",
+  ];
+  await delay(idleMs);
+  const idle = memory("resident, idle");
+  const [trivetResults = [], cannedResults = [], baselineResults] = await runAlternating(
+    [server, { credentials: canned.credentials, pids: [] }, ...(baseline ? [baseline] : [])],
+    size,
+  );
+  await delay(settleMs);
+  printTable(
+    `API server, one node: medians of ${size.rounds} rounds`,
+    [
+      "metric",
+      "Trivet",
+      ...(beside === undefined ? ["kube-apiserver with etcd", "speedup (target: 3)"] : [beside, "speedup"]),
+      "canned responses",
+      "CPU ms/request",
+    ],
+    [
+      ...trivetResults.map((trivetResult, index) => {
+        const peer = baselineResults?.[index];
+        const cpuCells = (peer ? [trivetResult, peer] : [trivetResult]).map((each) =>
+          each.cpuMsPerRequest.toFixed(2),
+        );
+        return [
+          trivetResult.label,
+          formatMedian(trivetResult),
+          ...(peer ? [formatMedian(peer), formatSpeedup(trivetResult, peer, beside ? 2 : 1)] : ["", ""]),
+          formatMedian(cannedResults[index]!),
+          cpuCells.join(" / "),
+        ];
+      }),
+      [
+        "startup time",
+        `${server.readyMs.toFixed(0)} ms`,
+        baseline ? `${baseline.readyMs.toFixed(0)} ms` : "",
+      ],
+      ["first startup, including cluster creation", `${server.firstStartMs.toFixed(0)} ms`],
+      idle,
+      memory("resident after load"),
+    ],
+  );
+}
+
+async function startTrivet(server: ApiProcess): Promise<Server & { firstStartMs: number }> {
   process.once("exit", () => server.remove());
   // The first start creates the cluster and its keys. Later starts reuse them.
   const firstStartMs = await server.start();
@@ -57,72 +118,19 @@ async function measureOneNode(): Promise<void> {
     await server.stop();
     starts.push(await server.start());
   }
-  const baseline = upstreamPrograms.isInstalled ? await startBaseline() : undefined;
-  const canned = await startCannedServer(server, size.objects);
-  const memory = (label: string): string[] => [
-    label,
-    megabytes(server.pid),
-    baseline ? megabytes(...baseline.pids) : "",
-  ];
-  await delay(idleMs);
-  const idle = memory("resident, idle");
-  const [trivetResults = [], cannedResults = [], upstream] = await runAlternating(
-    [
-      { credentials: server.credentials, pids: [server.pid] },
-      { credentials: canned.credentials, pids: [] },
-      ...(baseline ? [{ credentials: credentialsOf(baseline.kubeconfigPath), pids: baseline.pids }] : []),
-    ],
-    size,
-  );
-  await delay(settleMs);
-  printTable(
-    `API server, one node: medians of ${size.rounds} rounds`,
-    [
-      "metric",
-      "Trivet",
-      "kube-apiserver with etcd",
-      "speedup (target: 3)",
-      "canned responses",
-      "CPU ms/request",
-    ],
-    [
-      ...trivetResults.map((trivetResult, index) => {
-        const upstreamResult = upstream?.[index];
-        const cpuCells = (upstreamResult ? [trivetResult, upstreamResult] : [trivetResult]).map((each) =>
-          each.cpuMsPerRequest.toFixed(2),
-        );
-        const upstreamCells = upstreamResult
-          ? [formatMedian(upstreamResult), formatSpeedup(trivetResult, upstreamResult)]
-          : ["", ""];
-        return [
-          trivetResult.label,
-          formatMedian(trivetResult),
-          ...upstreamCells,
-          formatMedian(cannedResults[index]!),
-          cpuCells.join(" / "),
-        ];
-      }),
-      [
-        "startup time",
-        `${median(starts).toFixed(0)} ms`,
-        baseline ? `${baseline.readyMs.toFixed(0)} ms` : "",
-      ],
-      ["first startup, including cluster creation", `${firstStartMs.toFixed(0)} ms`],
-      idle,
-      memory("resident after load"),
-    ],
-  );
+  return { credentials: server.credentials, pids: [server.pid], readyMs: median(starts), firstStartMs };
 }
 
-/** Starts kube-apiserver and etcd twice and times the second start. Both exit with this process. */
-async function startBaseline(): Promise<Upstream & { readyMs: number }> {
+/** Starts kube-apiserver and etcd twice, if they are installed. Both exit with this process. */
+async function startKubeApiServer(): Promise<Server | undefined> {
+  if (!upstreamPrograms.isInstalled) return undefined;
   const directory = mkdtempSync(join(tmpdir(), "trivet-bench-upstream-"));
   const options = { directory, port: 0, serviceCidr: "10.96.0.0/16", controllers: false };
   await (await startUpstream(options)).close();
   const startedMs = performance.now();
-  const upstream = await startUpstream(options);
+  const { kubeconfigPath, pids } = await startUpstream(options);
   process.once("exit", () => rmSync(directory, { recursive: true, force: true }));
-  return { ...upstream, readyMs: performance.now() - startedMs };
+  return { credentials: credentialsOf(kubeconfigPath), pids, readyMs: performance.now() - startedMs };
 }
 
 async function measureThreeNodes(): Promise<void> {

@@ -5,15 +5,13 @@
  *
  *     npm run bench -- idle [--quick] [--seconds 300] [--beside ../other-checkout]
  */
-import { existsSync } from "node:fs";
-import { resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { defaultDataDir } from "#lib/host/paths.ts";
 import { labSummary } from "#lab/cluster.ts";
 import type { LabSummary } from "#lab/cluster.ts";
 import { defaultLabDir } from "#lab/names.ts";
 import { diskWrittenBytes, flushDisk } from "./datastore/loop-disk.ts";
-import { benchOptions, logProgress } from "./datastore/options.ts";
+import { benchOptions, launcherOf, logProgress } from "./datastore/options.ts";
 import { memoryOf } from "./datastore/process-memory.ts";
 import { scheduledMsOf } from "./datastore/process-time.ts";
 import { launcher, startLab } from "./lab/lab.ts";
@@ -30,11 +28,7 @@ const metrics = [
 ] as const;
 type Cost = Record<(typeof metrics)[number]["key"], number>;
 
-const launchers = baseline === undefined ? [launcher] : [launcher, resolve(baseline, "trivet")];
-if (!launchers.every((path) => existsSync(path))) {
-  console.error(`--beside: ${baseline} is not a Trivet checkout`);
-  process.exit(1);
-}
+const launchers = baseline === undefined ? [launcher] : [launcher, launcherOf(baseline)];
 const labs = await Promise.all(
   launchers.map((trivet, index) =>
     startLab({ dir: `${defaultLabDir}-${index}`, subnet: `10.66.${index}.0/24`, diskSizeMiB: 2048 }, trivet),

@@ -19,18 +19,20 @@ import type { Request } from "./connections.ts";
 import { configMaps } from "./load.ts";
 import type { Probe } from "./probe.ts";
 
-const launcher = new URL("../../trivet", import.meta.url).pathname;
+const ownLauncher = new URL("../../trivet", import.meta.url).pathname;
 const probeUrl = new URL("./probe.ts", import.meta.url).href;
 const entryPoint = new URL("../../src/main/trivet.ts", import.meta.url).pathname;
 
 export class ApiProcess {
   readonly directory = mkdtempSync(join(tmpdir(), "trivet-bench-api-"));
   readonly #isProbed: boolean;
+  readonly #launcher: string;
   #child: ChildProcess | undefined;
 
   /** `isProbed` enables `probe()`, at the cost of waking each server thread a thousand times per second. */
-  constructor(isProbed = false) {
+  constructor({ isProbed = false, launcher = ownLauncher } = {}) {
     this.#isProbed = isProbed;
+    this.#launcher = launcher;
   }
 
   /** Resolves with the milliseconds from process start to the first successful /readyz response. */
@@ -44,7 +46,7 @@ export class ApiProcess {
           execArgv: [...process.execArgv, `--import=${probeUrl}`],
           stdio: ["ignore", "ignore", "inherit", "ipc"],
         })
-      : spawn(launcher, args, { stdio: ["ignore", "ignore", "inherit"] });
+      : spawn(this.#launcher, args, { stdio: ["ignore", "ignore", "inherit"] });
     this.#child = child;
     await waitForReadyz(`https://127.0.0.1:${port}`, () => child.exitCode !== null);
     return performance.now() - startedMs;

@@ -1,5 +1,7 @@
 /** Parses benchmark flags. `--quick`, `--seconds` and `--rounds` are common; the others apply to single benchmarks. */
+import { existsSync } from "node:fs";
 import { loadavg } from "node:os";
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 export interface BenchOptions {
@@ -39,6 +41,14 @@ export function benchOptions(defaults: { seconds: number; rounds: number }): Ben
     rounds: Number(values.rounds ?? (quick ? 1 : defaults.rounds)),
     valueBytes: Number(values.bytes),
   };
+}
+
+/** Returns the launcher of the checkout that `--beside` names. Exits if the directory is not a checkout. */
+export function launcherOf(checkout: string): string {
+  const launcher = resolve(checkout, "trivet");
+  if (existsSync(launcher)) return launcher;
+  console.error(`--beside: ${checkout} is not a Trivet checkout`);
+  process.exit(1);
 }
 
 /** Prints a progress line with the load average, because results from a busy host are less reliable. */
