@@ -15,9 +15,11 @@ const printContainers = "trivet kubectl get pods -o jsonpath='{..containerID}'";
 
 for (const release of packagedReleases) {
   const options = { skip: skipUnlessCommit(release.commit) };
+  // The packages of later releases contain containerd 2.
+  const containerd = ["0.2.0", "0.3.0"].includes(release.version) ? /[ /]1\.6\./ : /[ /]v?2\.1\./;
 
   test(
-    `the archive of ${release.version} moves to containerd 2 and keeps its containers`,
+    `the archive of ${release.version} keeps its containers, and runs containerd 2 after a restart`,
     options,
     async (t) => {
       const [root] = await bootCleanRoots(t, "debian-12");
@@ -27,8 +29,8 @@ for (const release of packagedReleases) {
       trivet up && trivet demo`);
 
       await upgrade(root, await root.copy(await buildTestPackage("archive")), version);
-      assert.match(await runtime(), /^containerd:\/\/1\.6/);
-      assert.match(await root.must("trivet ctr --version"), / 1\.6/);
+      assert.match(await runtime(), containerd);
+      assert.match(await root.must("trivet ctr --version"), containerd);
       await root.must(copyImages);
 
       const containers = await root.must(printContainers);
@@ -44,22 +46,18 @@ for (const release of packagedReleases) {
     },
   );
 
-  test(
-    `the .deb of ${release.version} keeps its containers, and the host's containerd`,
-    options,
-    async (t) => {
-      const [root] = await bootCleanRoots(t, "debian-12");
-      const earlier = await root.copy(earlierPackage(release, "deb"));
-      await root.must(`apt-get install -y ${earlier} && trivet up && trivet demo`);
+  test(`the .deb of ${release.version} keeps its containers and its containerd`, options, async (t) => {
+    const [root] = await bootCleanRoots(t, "debian-12");
+    const earlier = await root.copy(earlierPackage(release, "deb"));
+    await root.must(`apt-get install -y ${earlier} && trivet up && trivet demo`);
 
-      await upgrade(root, await root.copy(await buildTestPackage("deb")), version);
-      await root.must(`apt-get autoremove -y && ${copyImages}`);
-      await root.reboot();
-      await root.must("trivet start && trivet demo && trivet check");
-      assert.match(await root.must("trivet ctr --version"), / 1\.6/);
+    await upgrade(root, await root.copy(await buildTestPackage("deb")), version);
+    await root.must(`apt-get autoremove -y && ${copyImages}`);
+    await root.reboot();
+    await root.must("trivet start && trivet demo && trivet check");
+    assert.match(await root.must("trivet ctr --version"), containerd);
 
-      await root.must("apt-get purge -y trivet");
-      await assertNothingRuns(root);
-    },
-  );
+    await root.must("apt-get purge -y trivet");
+    await assertNothingRuns(root);
+  });
 }
