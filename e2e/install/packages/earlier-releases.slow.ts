@@ -16,7 +16,9 @@ const printContainers = "trivet kubectl get pods -o jsonpath='{..containerID}'";
 for (const release of packagedReleases) {
   const options = { skip: skipUnlessCommit(release.commit) };
   // The packages of later releases contain containerd 2.
-  const containerd = ["0.2.0", "0.3.0"].includes(release.version) ? /[ /]1\.6\./ : /[ /]v?2\.1\./;
+  const [runtimeVersion, ctrVersion] = ["0.2.0", "0.3.0"].includes(release.version)
+    ? [/^containerd:\/\/1\.6/, / 1\.6/]
+    : [/^containerd:\/\/2\.1\./, / v?2\.1\./];
 
   test(
     `the archive of ${release.version} keeps its containers, and runs containerd 2 after a restart`,
@@ -29,8 +31,8 @@ for (const release of packagedReleases) {
       trivet up && trivet demo`);
 
       await upgrade(root, await root.copy(await buildTestPackage("archive")), version);
-      assert.match(await runtime(), containerd);
-      assert.match(await root.must("trivet ctr --version"), containerd);
+      assert.match(await runtime(), runtimeVersion);
+      assert.match(await root.must("trivet ctr --version"), ctrVersion);
       await root.must(copyImages);
 
       const containers = await root.must(printContainers);
@@ -55,7 +57,7 @@ for (const release of packagedReleases) {
     await root.must(`apt-get autoremove -y && ${copyImages}`);
     await root.reboot();
     await root.must("trivet start && trivet demo && trivet check");
-    assert.match(await root.must("trivet ctr --version"), containerd);
+    assert.match(await root.must("trivet ctr --version"), ctrVersion);
 
     await root.must("apt-get purge -y trivet");
     await assertNothingRuns(root);
