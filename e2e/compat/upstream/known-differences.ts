@@ -38,7 +38,11 @@ export function normalizeWording(text: string): string {
 }
 
 /** By kind, the field that is set since 1.37, which no feature gate of 1.34 enables. */
-const addedFields = { HorizontalPodAutoscaler: "generation", CSIDriver: "preventPodSchedulingIfMissing" };
+const addedFields = {
+  HorizontalPodAutoscaler: "generation",
+  CSIDriver: "preventPodSchedulingIfMissing",
+  CSINode: "status",
+};
 
 /** Removes that field from JSON, YAML or a message that quotes JSON, if `subject` mentions its kind. */
 export function withoutAddedFields(subject: string, text: string): string {

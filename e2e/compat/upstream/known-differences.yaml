@@ -156,7 +156,7 @@
 - text: will be considered invalid in a future Kubernetes release
   as: is invalid
   reason: Warnings about non-standard IP addresses no longer refer to the future.
-- difference: ^\S+ /(apis|openapi/v3)?/?( [^\n]*)?\nupstream:\s*\ntrivet:([^\n]*storagemigration\.k8s\.io[^\n]*\n?)+$
+- difference: ^\S+ /(apis|index\.html|openapi/v3)?/?( [^\n]*)?\nupstream:\s*\ntrivet:([^\n]*storagemigration\.k8s\.io[^\n]*\n?)+$
   reason: 1.37 serves the group storagemigration.k8s.io.
 - difference: ^\S+\] StorageVersionMigration/[^\n]*\nupstream. body. "404 page not found
   reason: An unknown version of that group therefore gets a Status.
