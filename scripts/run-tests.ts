@@ -99,8 +99,9 @@ async function main(name: string | undefined, args: string[]): Promise<number> {
 
 function install(tier: Tier, files: readonly string[]): boolean {
   const commands: string[][] = [];
+  const node = [process.execPath, ...process.execArgv];
   const setUp = (script: string, ...args: string[]): void =>
-    void commands.push([process.execPath, `${import.meta.dirname}/../e2e/setup/${script}`, ...args]);
+    void commands.push([...node, `${import.meta.dirname}/../e2e/setup/${script}`, ...args]);
   const platforms = files.filter((file) => /platforms\/[^/]*\.slow\.ts$/.test(file));
   const packages = files.filter((file) => /packages\/.*\.slow\.ts$/.test(file));
   if (platforms.length < files.length) setUp("install-test-packages.ts", tier);

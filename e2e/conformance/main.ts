@@ -22,7 +22,7 @@ if (missing.length > 0) {
   console.log(`installing ${missing.join(", ")}`);
   await installPackages(missing);
 }
-const args = [`${import.meta.dirname}/run.ts`, JSON.stringify(options)];
+const args = [...process.execArgv, `${import.meta.dirname}/run.ts`, JSON.stringify(options)];
 // Guests have their own network without a way out, and building their disk needs downloads.
 process.exitCode = options.sets.some(needsGuests)
   ? (spawnSync(process.execPath, args, { stdio: "inherit" }).status ?? 2)
