@@ -20,6 +20,18 @@ export interface Endpoint {
 /** The node is reachable but does not support the upgrade protocol. */
 export class UpgradeUnsupportedError extends Error {}
 
+export class NodeUnreachableError extends Error {
+  readonly node: string;
+
+  constructor({ name, host, port }: Endpoint, cause: NodeJS.ErrnoException) {
+    super(
+      `failed to reach ${name} at ${joinHostPort(host, port)} (${cause.code ?? cause.message}): start it, or remove it with "trivet remove-node ${name}"`,
+      { cause },
+    );
+    this.node = name;
+  }
+}
+
 const responseTimeoutMs = 10_000;
 const idleTimeoutMs = 60_000;
 
@@ -69,15 +81,10 @@ export function connectToUpgradeEndpoint(
       );
       request.destroy();
     });
-    request.on("error", ({ code, message }: NodeJS.ErrnoException) => {
+    request.on("error", (error: NodeJS.ErrnoException) => {
       // A peer port without the upgrade endpoint closes the connection when it receives HTTP.
-      if (isConnected && /^(ECONNRESET|HPE_)/.test(code ?? "")) reject(unsupported);
-      else
-        reject(
-          new Error(
-            `failed to reach ${name} at ${joinHostPort(host, port)} (${code ?? message}): start it, or remove it with "trivet remove-node ${name}"`,
-          ),
-        );
+      if (isConnected && /^(ECONNRESET|HPE_)/.test(error.code ?? "")) reject(unsupported);
+      else reject(new NodeUnreachableError({ name, host, port }, error));
     });
     request.end();
   });

@@ -7,10 +7,11 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TLSSocket } from "node:tls";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
-import { witnessEndpoint } from "./cluster-view.ts";
+import { emptyClusterView, witnessEndpoint } from "./cluster-view.ts";
 import { factsOf } from "./cluster.test-support.ts";
 import { acceptUpgrade } from "./endpoint.ts";
 import { connectToUpgradeEndpoint, issueCredentials } from "./endpoint-client.ts";
+import { inspectNodes } from "./inspect-nodes.ts";
 import { serveStep, remoteSteps } from "./step-stream.ts";
 import type { NodeSteps } from "./steps.ts";
 
@@ -43,6 +44,29 @@ test("the endpoint rejects the API server, nodes, the right name in the wrong gr
     connectToUpgradeEndpoint({ ...endpoint, name: "n2" }, await issueCredentials(authority)),
     /ALTNAME/,
   );
+});
+
+test("the inspection names a node that does not answer as unreachable, but not one that refuses", async (t) => {
+  const authority = await createAuthority("ca", 1);
+  const credentials = await issueCredentials(authority);
+  const { certificate, key } = await issueCertificate(
+    authority,
+    { commonName: "old", organizations: [], hosts: ["old"], usages: ["server"], validDays: 1 },
+    Date.now(),
+  );
+  const old = createServer({ cert: certificate, key }, (_request, response) => response.writeHead(404).end());
+  const down = createServer().on("connection", (socket) => socket.destroy());
+  const clients: NodeSteps[] = [];
+  for (const [name, server] of Object.entries({ old, down })) {
+    t.after(() => server.close());
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    const endpoint = { name, host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+    clients.push(remoteSteps(name, () => connectToUpgradeEndpoint(endpoint, credentials)));
+  }
+  const release = { version: "1.1.0", targetFor: () => assert.fail() };
+  const { absent, unreachable } = await inspectNodes(emptyClusterView, clients, release, 0);
+  assert.match(absent.join("\n"), /^old runs a release that cannot .*\nfailed to reach down at /);
+  assert.deepEqual(unreachable, ["down"]);
 });
 
 test("the endpoint of an IPv6 witness has a host without brackets", () => {

@@ -70,6 +70,15 @@ export function podHealth({ metadata, spec, status }: Pod, nowMs: number): PodHe
   };
 }
 
+export function withoutNodes(health: Health, names: readonly string[]): Health {
+  return {
+    ...health,
+    members: health.members.filter(({ name }) => !names.includes(name)),
+    nodes: health.nodes.filter(({ name }) => !names.includes(name)),
+    pods: health.pods.filter(({ node }) => !names.includes(node)),
+  };
+}
+
 /** Describes the first thing that was healthy before `upgradedNode` restarted and no longer is, if there is one. */
 export function findRegression(before: Health, now: Health, upgradedNode: string): string | undefined {
   for (const { name } of now.members.filter(({ online }) => !online))

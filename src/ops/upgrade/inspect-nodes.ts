@@ -4,7 +4,7 @@
  */
 import { toError } from "#lib/base/errors.ts";
 import { retry } from "#lib/async/wait.ts";
-import { UpgradeUnsupportedError } from "./endpoint-client.ts";
+import { NodeUnreachableError, UpgradeUnsupportedError } from "./endpoint-client.ts";
 import { polling } from "./polling.ts";
 import type { UpgradeInputs } from "./plan.ts";
 import type { RolloutNode } from "./rollout.ts";
@@ -26,7 +26,7 @@ export async function inspectNodes(
   all: NodeSteps[],
   resolved: ResolvedRelease,
   timeoutMs: number,
-): Promise<Omit<UpgradeInputs, "nodes"> & { nodes: InspectedNode[] }> {
+): Promise<Omit<UpgradeInputs, "nodes"> & { nodes: InspectedNode[]; unreachable: string[] }> {
   const { version } = resolved;
   const nodes: InspectedNode[] = [];
   const inspectionErrors: string[] = [];
@@ -52,6 +52,7 @@ export async function inspectNodes(
     version,
     nodes,
     absent: inspectionErrors,
+    unreachable: results.flatMap(({ facts }) => (facts instanceof NodeUnreachableError ? [facts.node] : [])),
     removedApis,
     health: await view.health(),
     kubernetesVersion: view.kubernetesVersion,

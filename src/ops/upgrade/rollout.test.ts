@@ -24,6 +24,7 @@ function clusterWith(
   fault: Fault,
   degrade: (health: Health, starts: string[]) => void = () => undefined,
   previous = oldVersion,
+  unreachable: string[] = [],
 ) {
   const clock = new SimulatedClock();
   const starts: string[] = [];
@@ -88,6 +89,7 @@ function clusterWith(
       clock,
       rollOut({
         nodes,
+        unreachable,
         clock,
         health,
         step,
@@ -164,6 +166,18 @@ test("all nodes roll back if a pod on another node stays unready", async () => {
   );
   assert.equal(starts(), "b+ c+ a+ a- c- b-");
 });
+
+for (const [symptom, show] of Object.entries<(health: Health, isUp: boolean) => void>({
+  "d is offline": ({ members }, online) => members.push({ name: "d", role: "spare", online, lagEntries: 0 }),
+  "d is no longer Ready": ({ nodes }, isReady) => nodes.push({ name: "d", isReady, version: oldVersion }),
+  "pod default/on-d is no longer Ready": ({ pods }, isReady) => pods.push({ ...podOn("d"), isReady }),
+}))
+  test(`"${symptom}" causes a rollback only if d was reachable before the upgrade`, async () => {
+    const runWithout = (...unreachable: string[]) =>
+      clusterWith("none", (health, { length }) => show(health, length === 0), oldVersion, unreachable).run();
+    assert.equal(await runWithout("d"), undefined);
+    assert.equal((await runWithout("e"))?.message, `cluster health degraded with 1.1.0 on b: ${symptom}`);
+  });
 
 test("no node restarts in either direction while a voter is offline, and the upgrade resumes afterwards", async () => {
   let isBack = false;

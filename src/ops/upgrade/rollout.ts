@@ -6,7 +6,7 @@
 import type { Clock } from "#lib/base/ports.ts";
 import type { WaitOptions } from "#lib/async/wait.ts";
 import { retry, waitUntil } from "#lib/async/wait.ts";
-import { quorumRisk, findRegression } from "./health.ts";
+import { quorumRisk, findRegression, withoutNodes } from "./health.ts";
 import type { Health } from "./health.ts";
 import { polling, pollUntilHealthy, recoveryMs } from "./polling.ts";
 import { sortForUpgrade, readinessProblem } from "./plan.ts";
@@ -22,6 +22,11 @@ export interface RolloutNode {
 
 export interface Rollout {
   nodes: RolloutNode[];
+  /**
+   * The nodes that a forced upgrade leaves out because they were down. The cluster may not have noticed yet, and the
+   * release is not to blame when it does.
+   */
+  unreachable: readonly string[];
   timeoutMs: number;
   /** Restarts voters even if that loses the quorum, and ignores replicated volumes and newer APIs. */
   isForced: boolean;
@@ -75,8 +80,9 @@ async function moveAll(rollout: Rollout): Promise<void> {
     const { name, version } = node.facts;
     await rollout.step(`${name}: ${version} to ${node.release.version}`, async () => {
       await move(rollout, node, node.release);
+      const baseline = withoutNodes(before, rollout.unreachable);
       const degradation = await pollUntilHealthy(
-        async () => findRegression(before, await rollout.health(), name),
+        async () => findRegression(baseline, await rollout.health(), name),
         recoveryPolling(rollout),
       );
       if (degradation !== undefined)

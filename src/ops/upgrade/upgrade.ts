@@ -51,7 +51,7 @@ interface UpgradeOptions extends Pick<Rollout, "timeoutMs" | "isForced" | "step"
   findClosedRoutes: FindClosedRoutes;
 }
 
-export interface CheckedPlan extends Plan {
+export interface CheckedPlan extends Plan, Pick<Rollout, "unreachable"> {
   version: string;
   /** The local node is first. */
   nodes: InspectedNode[];
@@ -144,11 +144,11 @@ export class Upgrade {
       plan.notes.push(...notes);
     }
     const blockers = [...plan.errors, ...(isForced ? [] : plan.risks)];
-    return { ...plan, version, nodes: inputs.nodes, blockers };
+    return { ...plan, version, nodes: inputs.nodes, unreachable: inputs.unreachable, blockers };
   }
 
   /** Rejects if the backup fails, or if the upgrade can be neither completed nor rolled back. */
-  async apply({ version, nodes, moves }: CheckedPlan): Promise<UpgradeResult> {
+  async apply({ version, nodes, unreachable, moves }: CheckedPlan): Promise<UpgradeResult> {
     const upgraded = () => nodes.map(({ facts }) => facts).filter((facts) => facts.version === version);
     const isResumed = upgraded().some(({ previous }) => previous !== undefined);
     if (moves.length > 0 && !isResumed) await this.#backUp();
@@ -164,6 +164,7 @@ export class Upgrade {
     const cause = await rollOut({
       ...this.#options,
       nodes,
+      unreachable,
       clock: systemClock,
       newId: randomUUID,
       health: () => this.#view.health(),
