@@ -111,7 +111,7 @@ function install(tier: Tier, files: readonly string[]): boolean {
 }
 
 function runnerOf(tier: Tier, file: string): Runner {
-  if (/\/replicated\/.*\.slow\.ts$/.test(file)) return guests;
+  if (/\/(replicated|guests)\/.*\.slow\.ts$/.test(file)) return guests;
   if (file.endsWith(".slow.ts")) return file.includes("/machines/") ? machines : soak;
   if (tier === "slow") return scenarios;
   return tier === "unit" ? unit : endToEnd;
