@@ -116,6 +116,11 @@ test("the cause of an exit is extracted from the log", () => {
   );
 });
 
+test("a warning or a progress message is not reported as the cause of an exit", () => {
+  for (const line of ['{"level":40,"msg":"slow request"}', '{"level":30,"msg":"elected leader"}'])
+    assert.equal(exitCauseFromLog(72, ["an earlier notice", line]), "no error was logged");
+});
+
 function setUp(t: TestContext, program: string): { dataDir: string; launcher: string } {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-process-"));
   const launcher = join(dataDir, "launcher");

@@ -91,7 +91,9 @@ export function exitCauseFromLog(code: number, log: readonly string[]): string {
   const errors = lines.flatMap(
     (line) => /(?<=^trivet: ).*|^\w*Error\b.*/.exec(line)?.[0] ?? messageOf(line, levels.error) ?? [],
   );
-  return errors.at(-1) ?? lines.at(-1) ?? "no error was logged";
+  // Other programs, such as the dynamic linker, do not mark their errors.
+  const unmarked = lines.slice(-1).find((line) => tryParseJson(logEntrySchema, line) === undefined);
+  return errors.at(-1) ?? unmarked ?? "no error was logged";
 }
 
 /** Returns the message of a JSON log line if its level is at least `levelMin`. */
