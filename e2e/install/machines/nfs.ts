@@ -24,9 +24,9 @@ export function testNfsVolumes(machine: Machine, node: NodeOnMachine): void {
     await machine.must("kubectl wait --for=condition=Ready --timeout=200s pod/shared");
     await node.exec("shared", "sh -c 'echo there > /data/file'");
     assert.equal(await machine.must("cat /srv/share/a/file"), "there");
-    await machine.must(
-      "systemctl disable --now nfs-server && kubectl delete pod shared --grace-period=1 --timeout=200s",
-    );
+    // Without the server, nfsdcld logs a read error in a loop, which floods the journal that later tests read.
+    await machine.must("systemctl disable --now nfs-server && systemctl stop nfsdcld");
+    await machine.must("kubectl delete pod shared --grace-period=1 --timeout=200s");
     assert.doesNotMatch(await machine.must("cat /proc/mounts"), /kubernetes\.io~nfs|volume-subpaths/);
   });
 }
