@@ -86,6 +86,8 @@ test("a flood displaces only its own oldest connections", limited, async (t) => 
 
 test("open requests count towards the budget, and finished ones do not", limited, async (t) => {
   const { http1, session } = await start(t);
+  // On a slow machine, the anonymous connections would otherwise reach their time limit.
+  t.mock.timers.enable({ apis: ["setTimeout"] });
   const [healthCheck, plainHealthCheck] = [session(), http1()];
   const padding = "x".repeat(50_000);
   for (let count = 0; count < 700; count++) {
