@@ -7,8 +7,7 @@ import { applyObjects } from "#addons/manager/objects.ts";
 import { devicesAddonAnnotation, hostDevices } from "#kube/kinds/node/host-device.ts";
 import type { HostDeviceSpec } from "#kube/kinds/node/host-device.ts";
 import { nodes } from "#kube/kinds/resources.ts";
-import { readIfExists } from "#lib/host/files.ts";
-import { succeeds } from "#lib/base/errors.ts";
+import { commandLineOf, readStat } from "#lib/host/processes.ts";
 import { must, waitFor } from "../../harness/harness.ts";
 import { nodeName } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
@@ -65,11 +64,16 @@ export function waitForAllocatable({ client }: ScratchNode, name: string, count:
   });
 }
 
-/** Returns the PIDs of the guards of the node's containers. */
-export function guardsOf({ directory }: ScratchNode): string[] {
-  return readdirSync("/proc").filter((pid) => {
-    let command = "";
-    succeeds(() => (command = readIfExists(`/proc/${pid}/cmdline`) ?? ""));
-    return command.includes("trivet-device-guard") && command.includes(directory);
+/** Returns the PIDs of the guards of the node's containers, without their subshells, which have the same command line. */
+export function guardsOf({ directory }: ScratchNode): number[] {
+  const shells = readdirSync("/proc")
+    .map(Number)
+    .filter((pid) => {
+      const command = commandLineOf(pid);
+      return command.includes("trivet-device-guard") && command.some((each) => each.startsWith(directory));
+    });
+  return shells.filter((pid) => {
+    const parent = readStat(pid)?.parent;
+    return parent !== undefined && !shells.includes(parent);
   });
 }

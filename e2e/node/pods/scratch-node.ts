@@ -34,7 +34,7 @@ export interface ScratchNode {
   runtime: RuntimeClient;
   /** Contains containerd's files and socket. */
   directory: string;
-  /** Stops the kubelet, runs `work`, and starts a new kubelet. */
+  /** Stops the kubelet, runs `work`, and starts a new kubelet, even after a failure: later tests share the node. */
   withoutAgent(work: () => Promise<unknown>): Promise<void>;
   /** Runs `work` while the API server refuses the kubelet's connections. */
   withoutApi(work: (withoutAgent: ScratchNode["withoutAgent"]) => Promise<unknown>): Promise<void>;
@@ -74,8 +74,11 @@ export async function startScratchNode(
     });
     const withoutAgent: ScratchNode["withoutAgent"] = async (work) => {
       await agent.close();
-      await work();
-      agent = await start();
+      try {
+        await work();
+      } finally {
+        agent = await start();
+      }
     };
     return {
       client,
