@@ -12,6 +12,7 @@ export const oldReleases: readonly { version: string; capability: number }[] = [
   { version: "0.2.0", capability: 2 },
   { version: "0.3.0", capability: 3 },
   { version: "0.4.0", capability: 4 },
+  { version: "0.5.0", capability: 5 },
 ];
 
 /**

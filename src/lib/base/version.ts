@@ -1,7 +1,7 @@
 /** Defines the versions of Trivet and of the Kubernetes API that it serves. */
 
 /** Trivet's own version. */
-export const version = "0.5.0";
+export const version = "0.6.0";
 
 /** The Kubernetes minor version that Trivet serves. CONTRIBUTING.md describes how to raise it. */
 export const kubernetesMinorVersion = "1.37";
