@@ -18,19 +18,6 @@ export async function readSettingsData(client: Client): Promise<ConfigData> {
   return found?.data ?? {};
 }
 
-/**
- * Reads a boolean setting as a node. Forbidden counts as off: API servers of capability 1 deny nodes access and have
- * no such settings.
- */
-export async function isSettingEnabled(client: Client, setting: ConfigKey<boolean>): Promise<boolean> {
-  try {
-    return await readSetting(client, setting);
-  } catch (error) {
-    if (hasReason(error, "Forbidden")) return false;
-    throw error;
-  }
-}
-
 /** Passing undefined removes the setting. Other settings are unchanged. */
 export async function writeSetting<T>(
   client: Client,

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { StatusError } from "#lib/base/errors.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
@@ -16,6 +17,11 @@ test("no container starts while it is unknown whether huge pages are limited", a
     limitsWith(Object.assign(new TestApi().client, { get: unavailable })),
     /connection refused/,
   );
+});
+
+test("a denied read of the setting does not lift the limits", async () => {
+  const get = () => Promise.reject(new StatusError("Forbidden", "denied"));
+  await assert.rejects(limitsWith(Object.assign(new TestApi().client, { get })), /denied/);
 });
 
 for (const [setting, count] of Object.entries({ on: 1, off: 0 }))

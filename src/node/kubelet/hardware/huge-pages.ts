@@ -1,6 +1,6 @@
 /** Computes a pod's hugetlb cgroup limits and the page size of its HugePages volumes. */
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { isSettingEnabled } from "#kube/client/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
 import { hugePageLimits } from "#node/resource-managers/huge-pages.ts";
 import type { HugePageLimit, HugePages } from "#node/resource-managers/huge-pages.ts";
@@ -32,7 +32,7 @@ export async function hugePagesFor(
 /** While the API is unavailable, the last known setting applies, so that containers can restart. Without one, this rejects. */
 async function areLimitsEnabled(client: Client): Promise<boolean> {
   try {
-    lastSettings.set(client, await isSettingEnabled(client, clusterSettings.hugePageLimits));
+    lastSettings.set(client, await readSetting(client, clusterSettings.hugePageLimits));
   } catch (cause) {
     if (!lastSettings.has(client))
       throw new Error(

@@ -2,7 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { isSettingEnabled } from "#kube/client/cluster-settings.ts";
+import { readSetting } from "#kube/client/cluster-settings.ts";
 import type { AgentContext } from "../context.ts";
 import { ImagePuller } from "../image-puller.ts";
 import type { NodeCredentials, SharedImages } from "../image-puller.ts";
@@ -29,7 +29,7 @@ export function createNodePuller(
     records: new PullRecords({
       directory: join(paths.dataDir, "image_manager"),
       settings,
-      isEnabledByDefault: () => isSettingEnabled(client, clusterSettings.privateImages).catch(() => true),
+      isEnabledByDefault: () => readSetting(client, clusterSettings.privateImages).catch(() => true),
       imageIds: async () => (await runtime.listImages()).map(({ id }) => id),
     }),
     async provided(image, pod, onProblem) {

@@ -29,13 +29,17 @@ test("a static pod keeps the pod-level defaults and QoS class that it had in Kub
   }
 });
 
-test("a static pod runs without its trust bundles and certificates, as it did in Kubernetes 1.36", () => {
-  const sources = [
-    { clusterTrustBundle: { name: "a", path: "ca.pem" } },
-    { podCertificate: { signerName: "a.example/b", keyType: "ED25519", credentialBundlePath: "tls.pem" } },
-  ];
-  const spec = { volumes: [{ name: "v", projected: { sources } }], containers: [{ name: "c", image: "i" }] };
-  const text = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "a" }, spec });
-  const pod = staticPodOf({ path: "/a.yaml", text }, "node");
-  assert.deepEqual(pod.spec.volumes?.[0]?.projected?.sources, [{}, {}]);
+test("a static pod with a trust bundle or a pod certificate is refused", () => {
+  const podCertificate = { signerName: "a.example/b", keyType: "ED25519", credentialBundlePath: "tls.pem" };
+  for (const [source, resource] of [
+    [{ clusterTrustBundle: { name: "a", path: "ca.pem" } }, "clustertrustbundles"],
+    [{ podCertificate }, "podcertificates"],
+  ] as const) {
+    const volumes = [{ name: "v", projected: { sources: [source] } }];
+    const spec = { volumes, containers: [{ name: "c", image: "i" }] };
+    const text = JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "a" }, spec });
+    assert.throws(() => staticPodOf({ path: "/a.yaml", text }, "node"), {
+      message: `static pods may not reference ${resource}`,
+    });
+  }
 });

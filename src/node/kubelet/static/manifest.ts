@@ -18,7 +18,7 @@ export function staticPodOf({ path, text }: ConfigFile, nodeName: string): Pod {
   const { value } = parseYaml(Buffer.from(text));
   if (!isObject(value) || value["apiVersion"] !== "v1" || value["kind"] !== "Pod")
     throw new Error("the manifest must have apiVersion v1 and kind Pod");
-  // Earlier releases hashed large integers as doubles, and a different UID would restart the pod.
+  // Large integers are hashed as doubles. The hash must never change, because a different UID restarts the pod.
   const rounded: unknown = JSON.parse(JSON.stringify(value));
   const uid = hash("sha256", JSON.stringify([rounded, nodeName, path])).slice(0, 32);
   const { object, errors } = decode(podKind.schemaName, value);
@@ -46,11 +46,6 @@ export function staticPodOf({ path, text }: ConfigFile, nodeName: string): Pod {
   podKind.applyDefaults?.(pod);
   defaultLimitedPodResources(pod.spec);
   podKind.dropDisabledFields?.(pod);
-  // Earlier releases dropped these sources too. Refusing the manifest would stop its pod at the upgrade.
-  for (const source of (pod.spec.volumes ?? []).flatMap(({ projected }) => projected?.sources ?? [])) {
-    delete source.clusterTrustBundle;
-    delete source.podCertificate;
-  }
   const [problem] = validateStaticPod(pod);
   if (problem !== undefined) throw new Error(problem);
   return pod;
