@@ -13,7 +13,8 @@ export function cliReference(program: Command): string {
   const link = (command: Command): string => `[${command.name()}](#${slug(fullName(command))})`;
   return generatedPage("Command line", [
     "This page lists every `trivet` command. Most commands need `sudo`. `trivet COMMAND --help` prints the same\n" +
-      "information. `--data-dir` selects a node whose [data directory](#environment-variables) is not the default.",
+      "information, and `trivet --help-all` lists the commands. `--data-dir` selects a node whose\n" +
+      "[data directory](#environment-variables) is not the default.",
     table(
       ["Topic", "Commands"],
       groups.map(([name, commands]) => [name, commands.map(link).join(", ")]),

@@ -45,7 +45,6 @@ const samples: Record<string, string> = {
   "lab delay": "n1 1s",
   "lab loss": "n1 1",
   "fetch-tool": "helm",
-  "refresh-certs": "--check",
   "microk8s refresh-certs": "--check",
   // It runs `start`, but has no flag that shortens its wait of two minutes.
   "microk8s start": "--help",

@@ -9,6 +9,7 @@ import { settingKeys, settings } from "#ops/config/settings.ts";
 import { parseFlagValue } from "#ops/config/sources.ts";
 import { findSetting } from "#ops/setup/live/settings.ts";
 import { examples, examplesOf } from "./manual/examples.ts";
+import { commonCommands } from "./manual/help.ts";
 import { createProgram } from "./program.ts";
 import { runProgram } from "./run.ts";
 import type { CommandContext } from "./shared/context.ts";
@@ -24,11 +25,21 @@ function* walk(parent: Command, prefix = ""): Generator<[path: string, command: 
 function parse(line: string, context = {}): { flags: Record<string, unknown>; args: unknown[] } {
   const program = createProgram(context as CommandContext);
   let chosen = program;
+  program.configureOutput({ writeErr: () => undefined });
   for (const [, command] of walk(program))
     command.configureOutput({ writeErr: () => undefined }).action(() => void (chosen = command));
   const args = Array.from(line.matchAll(/"([^"]*)"|\S+/g), ([word, quoted]) => quoted ?? word);
   program.parse(args, { from: "user" });
   return { flags: chosen.opts(), args: chosen.processedArgs };
+}
+
+function helpOf(line: string): string {
+  const program = createProgram({} as CommandContext);
+  let help = "";
+  for (const [, command] of [["", program] as const, ...walk(program)])
+    command.configureOutput({ writeOut: (text) => void (help += text), getOutHelpWidth: () => 80 });
+  assert.throws(() => program.parse(line.split(" "), { from: "user" }), { exitCode: 0 });
+  return help;
 }
 
 /** Yields each flag and argument that takes a duration, with the parser that its command applies. */
@@ -108,8 +119,7 @@ test("every example belongs to a command, parses, and appears in its help", () =
   const commands = new Map([["", program], ...walk(program)]);
   for (const path of Object.keys(examples)) {
     const command = commands.get(path) ?? assert.fail(`unknown command "${path}"`);
-    let help = "";
-    command.configureOutput({ writeOut: (text) => void (help += text) }).outputHelp();
+    const help = helpOf(path === "" ? "--help-all" : `${path} --help`);
     assert.match(help, /^Examples:$/m, path);
     for (const { description, commandLine } of examplesOf(command)) {
       assert.doesNotThrow(() => parse(commandLine.replace("trivet ", "")), commandLine);
@@ -118,15 +128,39 @@ test("every example belongs to a command, parses, and appears in its help", () =
   }
 });
 
-test("the old name of a renamed flag still works, but is not shown in help", () => {
-  const commands = new Map(walk(createProgram({} as CommandContext)));
-  for (const [path, oldFlag, flag, key] of [
-    ["backup", "--unconfirmed", "--allow-stale", "allowStale"],
-    ["lab up", "--movable-clocks", "--clock-skew", "clockSkew"],
-  ] as const) {
-    for (const each of [oldFlag, flag]) assert.equal(parse(`${path} ${each} arg`).flags[key], true);
-    assert.equal(parse(`${path} arg`).flags[key], undefined);
-    assert.ok(!commands.get(path)!.helpInformation().includes(oldFlag));
+test("--help fits one screen and names real commands, and --help-all lists every command", () => {
+  const lines = helpOf("--help").split("\n");
+  assert.ok(lines.length <= 24 && lines.every((line) => line.length <= 80), lines.join("\n"));
+  assert.match(lines.at(-2)!, /trivet --help-all/);
+  const program = createProgram({} as CommandContext);
+  const names = program
+    .createHelp()
+    .visibleCommands(program)
+    .map((each) => each.name());
+  assert.deepEqual(
+    Object.keys(commonCommands).filter((name) => !names.includes(name)),
+    [],
+  );
+  const all = helpOf("--help-all");
+  assert.doesNotMatch(all, /.{81}/);
+  for (const name of names) assert.match(all, new RegExp(`^  ${name} `, "m"));
+});
+
+test("aliases and hidden flags exist only below microk8s", () => {
+  for (const [path, command] of walk(createProgram({} as CommandContext))) {
+    if (path.startsWith("microk8s ")) continue;
+    const hiddenFlags = command.options.filter((each) => each.hidden).map((each) => each.flags);
+    assert.deepEqual([...command.aliases(), ...hiddenFlags], [], path);
+  }
+  for (const line of [
+    "dbctl backup",
+    "refresh-certs -c",
+    "helm3 list",
+    "images export-local",
+    "disable a -f",
+  ]) {
+    assert.throws(() => parse(line), /unknown (command|option)|too many arguments/, line);
+    assert.doesNotThrow(() => parse(`microk8s ${line}`), line);
   }
 });
 

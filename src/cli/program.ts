@@ -9,7 +9,7 @@ import { addGroupCommands } from "./group/commands.ts";
 import { addHistoryCommands } from "./history/commands.ts";
 import { addImageCommands } from "./images/commands.ts";
 import { addLabCommands } from "./lab/commands.ts";
-import { exampleLines } from "./manual/examples.ts";
+import { addHelp } from "./manual/help.ts";
 import { addMicrok8sCommands } from "./microk8s/commands.ts";
 import { addMigrateCommand } from "./migrate/commands.ts";
 import { addNodeCommands } from "./node/commands.ts";
@@ -55,67 +55,6 @@ export function createProgram(context: CommandContext): Command {
   addMicrok8sCommands(program, context);
   addLabCommands(program, context);
   addPackageCommands(program, context);
-  groupHelp(program);
-  program.addHelpText("afterAll", ({ command }) => {
-    const lines = exampleLines(command);
-    return lines.length === 0 ? "" : ["\nExamples:", ...lines].join("\n  ");
-  });
+  addHelp(program);
   return program;
-}
-
-/** The headings under which `trivet --help` lists the commands. */
-const groups: Readonly<Record<string, readonly string[]>> = {
-  "Getting started:": ["up", "migrate", "demo", "status", "check", "kubectl", "helm", "config"],
-  "Cluster:": [
-    "add-node",
-    "join",
-    "token",
-    "leave",
-    "remove-node",
-    "settings",
-    "voters",
-    "api-address",
-    "pod-failover",
-    "drill",
-    "users",
-    "encryption",
-    "rotate-keys",
-    "upgrade",
-    "reboot",
-  ],
-  "This node:": [
-    "start",
-    "stop",
-    "pause",
-    "resume",
-    "shutdown",
-    "stop-pods",
-    "restart",
-    "reset",
-    "serve",
-    "group",
-    "certs",
-    "inspect",
-    "update-programs",
-  ],
-  "History:": ["undelete", "rollback", "undo-history", "history", "sql"],
-  "Backup and recovery:": ["backup", "backups", "restore", "recover", "volumes"],
-  "Add-ons and images:": ["enable", "disable", "addons", "devices", "images", "registry", "ctr"],
-  "Development:": ["test-cluster", "lab"],
-  "For MicroK8s users:": ["microk8s", "dbctl", "refresh-certs"],
-};
-
-const fallbackGroup = "Other:";
-
-/** Sorts the commands into their help groups. Call it after all commands have been added. */
-export function groupHelp(program: Command): void {
-  const order = Object.values(groups).flat();
-  const rank = (command: Command): number => order.indexOf(command.name()) + 1 || order.length + 1;
-  for (const command of program.commands)
-    command.helpGroup(
-      Object.keys(groups).find((each) => groups[each]?.includes(command.name())) ?? fallbackGroup,
-    );
-  program.commandsGroup(fallbackGroup).helpCommand(true);
-  // Commander lists groups and commands in the order of this array.
-  (program.commands as Command[]).sort((a, b) => rank(a) - rank(b));
 }

@@ -29,7 +29,7 @@ find_tree() {
     # These commands empty the data directory, or act on the host.
     reset | leave | join | restore | lab | link-commands) return 1 ;;
     # These commands pass their arguments to another binary.
-    kubectl | helm | helm3 | test-cluster | __complete) return 1 ;;
+    kubectl | helm | test-cluster | __complete) return 1 ;;
     *)
       [ -s "$data/releases/superseded" ] && read -r superseded <"$data/releases/superseded" &&
         grep -qF "\"version\": \"$superseded\"" "$root/package.json"

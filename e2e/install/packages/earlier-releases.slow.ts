@@ -10,7 +10,7 @@ import { earlierPackage, packagedReleases } from "./earlier-packages.ts";
 import { assertNothingRuns, upgrade } from "./lifecycle.ts";
 import { buildTestPackage } from "./test-package.ts";
 
-const copyImages = `trivet images export-local - ${demoImage} >demo.tar && trivet images import demo.tar`;
+const copyImages = `trivet images export - ${demoImage} >demo.tar && trivet images import demo.tar`;
 const printContainers = "trivet kubectl get pods -o jsonpath='{..containerID}'";
 
 for (const release of packagedReleases) {

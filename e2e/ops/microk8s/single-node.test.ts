@@ -116,10 +116,7 @@ configs:
     );
     await as("ann", "trivet enable metrics; trivet disable metrics");
     assert.match(
-      await as(
-        "ann",
-        "trivet images export-local - trivet.local/demo:0.1 | trivet images import --name mine:1 -",
-      ),
+      await as("ann", "trivet images export - trivet.local/demo:0.1 | trivet images import --name mine:1 -"),
       /imported \S*mine:1/,
     );
     assert.equal(await root("stat -c %U:%a /var/lib/ann/.kube/trivet-group.config"), "ann:600\n");
@@ -208,13 +205,13 @@ configs:
     await assert.rejects(host.sh("sudo trivet disable dns misspelt"), /unknown add-on/);
     assert.ok((await host.sh(upstream)).includes(`"${lab.machineAddress}\\"`));
     assert.equal(await host.sh("sudo trivet status -w -t 60 -a metrics-server"), "enabled");
-    await host.sh("sudo trivet disable dns metrics-server ha-cluster --force");
+    await host.sh("sudo trivet disable dns metrics-server ha-cluster");
     assert.equal(await host.sh(`${upstream}; sudo trivet status --addon metrics`), "disabled");
     assert.match(
-      await host.sh("sudo trivet refresh-certs -c"),
+      await host.sh("microk8s refresh-certs -c"),
       /^The CA certificate will expire in \d+ days\.$/m,
     );
-    await assert.rejects(host.sh("sudo trivet refresh-certs -e ca.crt"), /trivet rotate-keys/);
+    await assert.rejects(host.sh("microk8s refresh-certs -e ca.crt"), /trivet rotate-keys/);
     await assert.rejects(host.sh(`sudo trivet remove-node ${host.address}:19001`), /"n1" is this node/);
   });
 

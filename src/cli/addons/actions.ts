@@ -16,7 +16,6 @@ import { splitAddonWord, translateAddons } from "#migration/microk8s/addon-names
 import type { AddonRequest } from "#migration/microk8s/addon-names.ts";
 import { applyAddonSettings, describeRequest, toggleCharts } from "#migration/microk8s/addons.ts";
 import { resolvesWithin } from "#lib/async/wait.ts";
-import type { AddonArgumentFlags } from "../microk8s/flags.ts";
 import { json, printable, table } from "../shared/output.ts";
 
 const silentWaitMs = 10_000;
@@ -27,6 +26,13 @@ interface ToggleFlags {
   hooks: boolean;
   /** Gives the names that both distributions use, such as "ingress", MicroK8s' meaning. */
   dialect?: "microk8s";
+}
+
+/** Only `microk8s enable` has these flags. */
+interface AddonArgumentFlags {
+  size?: string;
+  storageclass?: string;
+  defaultSslCertificate?: string;
 }
 
 export async function addonsCommand(

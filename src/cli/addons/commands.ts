@@ -1,14 +1,13 @@
 /** Declares `trivet enable`, `disable`, `addons` and `devices`. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { addonArgumentFlags, ignoredDisableFlags } from "../microk8s/flags.ts";
 import { dataDir, formatOption, timeout } from "../shared/flags.ts";
 
 export function addAddonCommands(program: Command, context: CommandContext): void {
-  sourceFlags(addonArgumentFlags(dataDir(program.command("enable <addon...>"))))
+  sourceFlags(dataDir(program.command("enable <addon...>")))
     .description("enable built-in add-ons, a ./directory of manifests or a Helm chart")
     .action(async (names, flags) => (await import("./actions.ts")).enableCommand(context, names, flags));
-  customAddonFlags(ignoredDisableFlags(dataDir(program.command("disable <addon...>"))))
+  customAddonFlags(dataDir(program.command("disable <addon...>")))
     .description("disable add-ons in the whole cluster")
     .action(async (names, flags) => (await import("./actions.ts")).disableCommand(context, names, flags));
   dataDir(program.command("addons").description("list the add-ons"))

@@ -3,7 +3,7 @@
  */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { dataDir, formatOption, hiddenAlias, nodeFlags } from "../shared/flags.ts";
+import { dataDir, formatOption, nodeFlags } from "../shared/flags.ts";
 
 const passphraseFlag = "--passphrase-file <file>";
 const passphraseHelp = "file with the passphrase of an encrypted backup";
@@ -17,7 +17,6 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
   )
     .option("--force", "overwrite an existing file")
     .option("--allow-stale", "back up this node's data without quorum; recent writes may be missing")
-    .addOption(hiddenAlias("--unconfirmed", "--allow-stale"))
     .option(passphraseFlag, "encrypt the backup with the passphrase in this file")
     .option("--verify", "verify an existing backup instead of creating one")
     .addHelpText("after", '\nFor schedules, S3 and named backups, see "trivet backups --help".')

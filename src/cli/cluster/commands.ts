@@ -2,8 +2,14 @@
 import { Option } from "commander";
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { chosenTokenFlags } from "../microk8s/flags.ts";
-import { dataDir, discardLastCopyFlag, durationOption, formatOption, timeout } from "../shared/flags.ts";
+import {
+  chosenTokenFlags,
+  dataDir,
+  discardLastCopyFlag,
+  durationOption,
+  formatOption,
+  timeout,
+} from "../shared/flags.ts";
 
 export function addClusterCommands(program: Command, context: CommandContext): void {
   chosenTokenFlags(dataDir(program.command("add-node")))

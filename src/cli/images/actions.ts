@@ -46,14 +46,8 @@ export function imageCommands(context: CommandContext) {
     },
 
     async export(file: string, names: string[], { dataDir }: Flags): Promise<void> {
-      await exportArchive(dataDir, file, names);
-      context.print(`exported ${names.join(", ")} to ${file}`);
-    },
-
-    async exportLocal(file: string, names: string[], { dataDir }: Flags): Promise<void> {
-      if (file !== "-") return exportArchive(dataDir, file, names);
-      if (process.stdout.isTTY) throw new Error("specify a file, or redirect standard output");
-      await runCtr(dataDir, await exportToStdoutArguments(dataDir, names));
+      await writeArchive(dataDir, file, names);
+      if (file !== "-") context.print(`exported ${names.join(", ") || "all images"} to ${file}`);
     },
 
     async list({ dataDir }: Flags): Promise<void> {
@@ -83,6 +77,13 @@ export function imageCommands(context: CommandContext) {
       for (const name of names) context.print(`removed ${name}`);
     },
   };
+}
+
+/** `file` may be "-" for standard output. Without `names`, the archive has all images. */
+export async function writeArchive(dataDir: string, file: string, names: string[]): Promise<void> {
+  if (file !== "-") return exportArchive(dataDir, file, names);
+  if (process.stdout.isTTY) throw new Error("specify a file, or redirect standard output");
+  await runCtr(dataDir, await exportToStdoutArguments(dataDir, names));
 }
 
 /** Rejects before anything is read or changed. */

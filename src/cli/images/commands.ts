@@ -14,10 +14,11 @@ export function addImageCommands(program: Command, context: CommandContext): voi
   loadArguments(
     command("load", "load an image from Docker, Podman or Buildah, and share it with all nodes"),
   ).action(async (name, flags) => (await import("./load.ts")).loadIntoNode(context, name, flags));
-  addArchiveCommands(images, context);
-  command("export <file> <names...>", "write images to an OCI archive").action(async (file, names, flags) =>
-    (await actions()).export(file, names, flags),
-  );
+  addImportCommand(images, context);
+  command("export", "write images to an OCI archive")
+    .argument("<file>", 'the archive; "-" is standard output')
+    .argument("[names...]", "the images (default: all tagged images of this node, except Trivet's own)")
+    .action(async (file, names, flags) => (await actions()).export(file, names, flags));
   command("list", "list the images on this node").action(async (flags) => (await actions()).list(flags));
   command("status", "show which nodes have the shared images")
     .addOption(formatOption(["pretty", "json"]))
@@ -55,8 +56,8 @@ function restartFlags(command: Command): Command {
     .addOption(timeout("how long to wait for restarted workloads"));
 }
 
-/** Declares the subcommands that `microk8s images` has too. */
-export function addArchiveCommands(images: Command, context: CommandContext): void {
+/** Declares `import`, which `microk8s images` has too. */
+export function addImportCommand(images: Command, context: CommandContext): void {
   const actions = async () => (await import("./actions.ts")).imageCommands(context);
   restartFlags(dataDir(images.command("import")))
     .description("import images from a Docker or OCI archive and share them with all nodes")
@@ -68,11 +69,4 @@ export function addArchiveCommands(images: Command, context: CommandContext): vo
       (name, earlier?: string[]) => [...(earlier ?? []), name],
     )
     .action(async (file, flags) => (await actions()).import(file, flags));
-  dataDir(images.command("export-local"))
-    .description("export all or some images of this node")
-    .usage("[options] [file] [names...]")
-    .argument("[args...]", 'the file, which is "-" for standard output by default, and the images')
-    .action(async ([file = "-", ...names]: string[], flags) =>
-      (await actions()).exportLocal(file, names, flags),
-    );
 }

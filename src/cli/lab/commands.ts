@@ -3,14 +3,7 @@ import { dirname } from "node:path";
 import type { Command } from "commander";
 import { loadArguments } from "../images/commands.ts";
 import type { CommandContext } from "../shared/context.ts";
-import {
-  durationOption,
-  durationParser,
-  formatOption,
-  hiddenAlias,
-  newClusterOption,
-  timeout,
-} from "../shared/flags.ts";
+import { durationOption, durationParser, formatOption, newClusterOption, timeout } from "../shared/flags.ts";
 import { addNameOption, openLab, requireLabRoot, selectedLabDir } from "./selection.ts";
 
 const drillRange = { min: 1, max: 3600 };
@@ -50,7 +43,6 @@ function addLifecycleCommands(lab: Command, context: CommandContext): void {
     )
     .option("--ip-families <families>", "IP families: ipv4, ipv6, or both with the primary first")
     .option("--clock-skew", 'give each node an adjustable clock; enables "lab clock"')
-    .addOption(hiddenAlias("--movable-clocks", "--clock-skew"))
     .option("--internet", "let nodes and pods pull images and reach the network through this host")
     .option(
       "--publish <[local:]port>",

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Command, Option } from "commander";
-import { groupHelp } from "../program.ts";
 import { findCompletions, toCobraFormat } from "./candidates.ts";
+import { addHelp } from "./help.ts";
 import { manPage } from "./man-page.ts";
 
 const program = new Command("trivet");
@@ -39,12 +39,13 @@ test("the man page lists visible commands and their flags, and escapes roff synt
   assert.doesNotMatch(page, /internal/);
 });
 
-test("help groups commands by task, and lists ungrouped commands under Other", () => {
-  const grouped = new Command("trivet");
+test("--help-all groups commands by task, and lists ungrouped commands under Other", () => {
+  let help = "";
+  const grouped = new Command("trivet")
+    .exitOverride()
+    .configureOutput({ writeOut: (text) => void (help += text) });
   for (const name of ["novel", "rollback", "demo", "up"]) grouped.command(name);
-  groupHelp(grouped);
-  assert.match(
-    grouped.helpInformation().replaceAll(/\s+/g, " "),
-    /Getting started: up demo History: rollback Other: novel help/,
-  );
+  addHelp(grouped);
+  assert.throws(() => grouped.parse(["--help-all"], { from: "user" }), { exitCode: 0 });
+  assert.match(help.replaceAll(/\s+/g, " "), /Getting started: up demo History: rollback Other: novel help/);
 });

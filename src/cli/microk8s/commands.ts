@@ -1,30 +1,22 @@
-/**
- * Declares `trivet microk8s`, whose subcommands have MicroK8s' output and meaning. Those of MicroK8s' commands that
- * conflict with none of Trivet's are also declared at the top level.
- */
+/** Declares `trivet microk8s`, whose subcommands have MicroK8s' output and meaning. */
 import { resolve } from "node:path";
 import { CommanderError, Option } from "commander";
 import type { Command } from "commander";
 import { kubernetesVersion } from "#lib/base/version.ts";
-import { addArchiveCommands } from "../images/commands.ts";
+import { addImportCommand } from "../images/commands.ts";
 import type { CommandContext } from "../shared/context.ts";
 import {
+  addonFlag,
+  chosenTokenFlags,
   dataDir,
   discardLastCopyFlag,
   durationOption,
   formatOption,
+  loopbackFlag,
   passThroughArguments,
   toolDataDir,
 } from "../shared/flags.ts";
-import {
-  addonArgumentFlags,
-  addonFlag,
-  chosenTokenFlags,
-  hiddenFlags,
-  ignoredDisableFlags,
-  ignoredJoinFlags,
-  loopbackFlag,
-} from "./flags.ts";
+import { addCtrCommand } from "../tools/commands.ts";
 
 const actions = () => import("./actions.ts");
 const maintenance = () => import("./maintenance.ts");
@@ -46,11 +38,16 @@ export function addMicrok8sCommands(program: Command, context: CommandContext): 
   addLifecycleCommands(microk8s, context);
   addClusterCommands(microk8s, context);
   addClientCommands(microk8s, context);
-  for (const parent of [program, microk8s]) addMaintenanceCommands(parent, context);
+  addMaintenanceCommands(microk8s, context);
 }
 
 function declare(parent: Command, usage: string, description: string): Command {
   return dataDir(parent.command(usage).description(description));
+}
+
+function hiddenFlags(command: Command, ...flags: string[]): Command {
+  for (const each of flags) command.addOption(new Option(each).hideHelp());
+  return command;
 }
 
 function addLifecycleCommands(parent: Command, context: CommandContext): void {
@@ -88,11 +85,15 @@ function addLifecycleCommands(parent: Command, context: CommandContext): void {
 }
 
 function addClusterCommands(parent: Command, context: CommandContext): void {
-  addonArgumentFlags(declare(parent, "enable <addon...>", "enable add-ons")).action(async (words, flags) =>
-    (await actions()).toggleCommand(context, "enable", words, flags),
-  );
-  ignoredDisableFlags(declare(parent, "disable <addon...>", "disable add-ons")).action(async (words, flags) =>
-    (await actions()).toggleCommand(context, "disable", words, flags),
+  hiddenFlags(
+    declare(parent, "enable <addon...>", "enable add-ons"),
+    "--size <size>",
+    "--storageclass <name>",
+    "--default-ssl-certificate <secret>",
+  ).action(async (words, flags) => (await actions()).toggleCommand(context, "enable", words, flags));
+  // MicroK8s needs --force for `disable ha-cluster`. It has no effect here.
+  hiddenFlags(declare(parent, "disable <addon...>", "disable add-ons"), "-f, --force").action(
+    async (words, flags) => (await actions()).toggleCommand(context, "disable", words, flags),
   );
   passThroughArguments(parent.command("addons", { hidden: true })).action(() => {
     throw new Error(
@@ -102,7 +103,13 @@ function addClusterCommands(parent: Command, context: CommandContext): void {
   chosenTokenFlags(declare(parent, "add-node", "print the join command for another node"))
     .addOption(formatOption(["pretty", "short", "token", "token-check", "json", "yaml"]))
     .action(async (flags) => (await actions()).addNodeCommand(context, flags));
-  ignoredJoinFlags(declare(parent, "join <url>", "move this single node into another cluster"))
+  // The hidden flags have no effect: the cluster is always verified, there is no memory guard, and the role is the default.
+  hiddenFlags(
+    declare(parent, "join <url>", "move this single node into another cluster"),
+    "--skip-verify",
+    "--disable-low-memory-guard",
+  )
+    .addOption(new Option("--controlplane").hideHelp().conflicts("worker"))
     .option("--worker", "join as a worker, which runs no control plane")
     .option(...discardLastCopyFlag)
     .action(async (url, flags) => (await actions()).joinCommand(context, url, flags));
@@ -127,23 +134,26 @@ function addClientCommands(parent: Command, context: CommandContext): void {
   declare(parent, "dashboard-proxy", "enable the dashboard, and print how to sign in").action(async (flags) =>
     (await actions()).toggleCommand(context, "enable", ["dashboard"], flags),
   );
-  addArchiveCommands(parent.command("images").description("import and export images"), context);
+  const images = parent.command("images").description("import and export images");
+  addImportCommand(images, context);
+  declare(images, "export-local", "export all or some images of this node")
+    .usage("[options] [file] [names...]")
+    .argument("[args...]", 'the file, which is "-" for standard output by default, and the images')
+    .action(async ([file = "-", ...names]: string[], flags) =>
+      (await import("../images/actions.ts")).writeArchive(flags.dataDir, file, names),
+    );
+  addCtrCommand(parent);
 }
 
 function addMaintenanceCommands(parent: Command, context: CommandContext): void {
-  passThroughArguments(parent.command("ctr"))
-    .description("run ctr against this node's containerd")
-    .action(async (args) => (await import("../images/actions.ts")).runCtr(toolDataDir(), args));
-  const dbctl = hiddenFlags(parent.command("dbctl"), "--debug").description(
-    "back up and restore objects, as in MicroK8s",
-  );
+  const dbctl = hiddenFlags(parent.command("dbctl"), "--debug").description("back up and restore objects");
   declare(dbctl, "backup", "write a backup")
     .option("-o, --output <name>", "name of the file, to which .tar.gz is added")
     .action(async (flags) => (await maintenance()).dbctlBackupCommand(context, flags));
   declare(dbctl, "restore <file>", "write a backup's objects into the running cluster").action(
     async (file, flags) => (await maintenance()).dbctlRestoreCommand(context, file, flags),
   );
-  hiddenFlags(declare(parent, "refresh-certs", "renew certificates, as in MicroK8s"), "-u, --undo")
+  hiddenFlags(declare(parent, "refresh-certs", "renew certificates"), "-u, --undo")
     .allowExcessArguments()
     .addOption(new Option("-c, --check", "show when the certificates expire").conflicts("cert"))
     .addOption(

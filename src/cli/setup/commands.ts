@@ -3,8 +3,7 @@ import type { Command } from "commander";
 import { Argument } from "commander";
 import { identityKeys, settingKeys, settings } from "#ops/config/settings.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { ignoredJoinFlags, loopbackFlag } from "../microk8s/flags.ts";
-import { dataDir, formatOption, settingFlags, timeout } from "../shared/flags.ts";
+import { dataDir, formatOption, loopbackFlag, settingFlags, timeout } from "../shared/flags.ts";
 
 const joinKeys = [
   ...identityKeys,
@@ -30,7 +29,7 @@ export function addSetupCommands(program: Command, context: CommandContext): voi
     )
     .action(async (flags) => (await import("./up.ts")).upCommand(context, flags));
   formatUpHelp(up);
-  settingFlags(ignoredJoinFlags(dataDir(program.command("join"))), joinKeys)
+  settingFlags(dataDir(program.command("join")), joinKeys)
     .description("join this host to an existing cluster")
     .argument(
       "<token>",
@@ -47,7 +46,7 @@ export function addSetupCommands(program: Command, context: CommandContext): voi
     .addOption(timeout())
     .action(async (flags) => (await import("./demo.ts")).demoCommand(context, flags));
 
-  const config = dataDir(program.command("config").alias("kubeconfig"))
+  const config = dataDir(program.command("config"))
     .description("print the administrator's kubeconfig, or check config.yaml")
     .option(...loopbackFlag)
     .action(async (flags) => (await import("../tools/kubectl.ts")).configCommand(context, flags));

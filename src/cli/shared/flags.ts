@@ -42,9 +42,18 @@ export function nodeFlags(command: Command): Command {
     .option("--no-start", "prepare the node without starting it");
 }
 
-/** Keeps the old name of a renamed boolean flag working, without showing it in help. */
-export function hiddenAlias(oldFlag: string, flag: string): Option {
-  return new Option(oldFlag).hideHelp().implies({ [new Option(flag).attributeName()]: true });
+export const addonFlag = [
+  "-a, --addon <name>",
+  'print only "enabled" or "disabled" for this add-on',
+] as const;
+export const loopbackFlag = ["-l, --use-loopback", "use 127.0.0.1 as the server's address"] as const;
+
+export function chosenTokenFlags(command: Command): Command {
+  return command
+    .option("-t, --token <token>", "use this token, of at least 32 characters")
+    .addOption(
+      durationOption("-l, --token-ttl", "let any number of nodes use the token for this long", { min: -1 }),
+    );
 }
 
 export function formatOption(choices: string[]): Option {

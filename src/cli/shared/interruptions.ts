@@ -26,12 +26,12 @@ export const interruptions: Readonly<Record<string, string>> = {
   [`the work does not continue without this command, and may be partly done; ${repeat}`]:
     "migrate, restore, recover, undelete, rollback, backups restore, backups restore-volumes, volumes replicate, " +
     "volumes unreplicate, encryption enable, encryption rotate, encryption disable, encryption discard, " +
-    "dbctl restore, microk8s dbctl restore, microk8s install, microk8s uninstall",
+    "microk8s dbctl restore, microk8s install, microk8s uninstall",
   'a rolling reboot that has begun continues: see "trivet status", or stop it with "trivet reboot --cancel"':
     "reboot",
   'a backup that the node has begun may still complete: see "trivet backups list"': "backups now",
   "nothing continues, and the file was not completed":
-    "backup, inspect, images export, dbctl backup, microk8s dbctl backup, microk8s inspect",
+    "backup, inspect, images export, microk8s dbctl backup, microk8s inspect",
   'the user may already exist: see "trivet users list"': "users add",
   [`a datastore that the drill has stopped restarts automatically: ${checkStatus}`]: "drill",
   'the nodes that were started keep running: see "trivet lab list"':

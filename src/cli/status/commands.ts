@@ -1,8 +1,7 @@
 /** Declares the commands that report on the node and its cluster. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { addonFlag } from "../microk8s/flags.ts";
-import { dataDir, durationOption, formatOption, timeout } from "../shared/flags.ts";
+import { addonFlag, dataDir, durationOption, formatOption, timeout } from "../shared/flags.ts";
 
 export function addStatusCommands(program: Command, context: CommandContext): void {
   dataDir(program.command("status").description("show the health of the node and the cluster"))

@@ -1,19 +1,19 @@
-/** Declares the commands for kubectl, Helm, test clusters, shell completion and the man page. */
+/** Declares the commands for kubectl, Helm, ctr, test clusters, shell completion and the man page. */
 import { Argument, InvalidArgumentError, Option } from "commander";
 import type { Command } from "commander";
 import { tools } from "#release/tools/origins.ts";
 import type { Tool } from "#release/tools/origins.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { passThroughArguments } from "../shared/flags.ts";
+import { passThroughArguments, toolDataDir } from "../shared/flags.ts";
 import type { Shell } from "../manual/completion-scripts.ts";
 
 export function addToolCommands(program: Command, context: CommandContext): void {
   const manPage = async () => (await import("../manual/man-page.ts")).manPage(program, context.version);
   for (const tool of tools)
     passThroughArguments(program.command(tool))
-      .aliases(tool === "helm" ? ["helm3"] : [])
       .description(`run ${tool} against this node; downloads ${tool} if it is not installed`)
       .action(async (args: string[]) => (await import("./kubectl.ts")).toolCommand(context, tool, args));
+  addCtrCommand(program);
   addTestClusterCommand(program, context);
   program
     .command("completion")
@@ -40,6 +40,12 @@ export function addToolCommands(program: Command, context: CommandContext): void
       const { completionScripts: completion } = await import("../manual/completion-scripts.ts");
       await linkCommands(context.launcher, { manPage: await manPage(), completion }, flags.forNode);
     });
+}
+
+export function addCtrCommand(parent: Command): void {
+  passThroughArguments(parent.command("ctr"))
+    .description("run ctr against this node's containerd")
+    .action(async (args) => (await import("../images/actions.ts")).runCtr(toolDataDir(), args));
 }
 
 export function addTestClusterCommand(
