@@ -55,11 +55,9 @@ const expectedAccess = {
   "POST /trivet/v1/join": anyone,
   "POST /trivet/v1/join/proof": anyone,
   "POST /trivet/v1/certificates/check-in": anyone,
-  "POST /trivet/v1/certificates/witness": anyone,
   "POST /trivet/v1/certificates/epoch": anyone,
   "POST /trivet/v1/keys/box": anyone,
 
-  "POST /trivet/v1/certificates": nodes,
   "GET /trivet/v1/volume-secret": nodes,
   "POST /trivet/v1/certificates/review": [...nodes, ...administrator],
   "POST /trivet/v1/taints": [...nodes, ...administrator],
@@ -183,7 +181,7 @@ test("the routes of a control-plane node", async (t) => {
   });
 
   await t.test(
-    "never refuse a certificate review with 403, which a kubelet takes for acceptance",
+    "never refuse a certificate review with 403, which a kubelet of capability 5 takes for acceptance",
     async () => {
       for (const [caller, send] of Object.entries(callers))
         if (caller !== "impersonator")

@@ -1,10 +1,10 @@
 import { test } from "node:test";
-import { controlPlaneNodeUser } from "#kube/contracts/node-identity.ts";
 import assert from "node:assert/strict";
 import { StatusError } from "#lib/base/errors.ts";
 import { createRequest, certificateCovers } from "#cluster/pki/certificates.ts";
 import type { JoinResponse, JoinRequest } from "./join-messages.ts";
 import { admin, createTestCluster } from "./management.test-support.ts";
+import { managementRoutes } from "./management.ts";
 
 test("a token admits one control-plane node, once", async () => {
   const { call, createJoinRequest, members } = await createTestCluster();
@@ -138,6 +138,14 @@ test("management requires an administrator, and removing an online node requires
   assert.equal(members.length, 0);
 });
 
+test("only the routes of a join are open to anyone", async () => {
+  const { options } = await createTestCluster();
+  assert.deepEqual(
+    managementRoutes(options).flatMap(({ access, path }) => (access === "anyone" ? path : [])),
+    ["/trivet/v1/join", "/trivet/v1/join/proof"],
+  );
+});
+
 test("a removal without a quorum fails and suggests trivet recover", async () => {
   const fixture = await createTestCluster();
   await fixture.call("POST", "join", await fixture.createJoinRequest());
@@ -159,9 +167,7 @@ test("every route rejects a body of the wrong shape, and changes nothing", async
     ["join/proof", { tokenId: "0" }],
     ["taints", { set: [], remove: [] }],
     ["taints", { node: "n1", set: [], remove: [7] }],
-    ["certificates", { address: "10.0.0.2" }],
     ["certificates/review", { certificate: "" }],
-    ["certificates/witness", { certificate: "" }],
     ["tokens", { role: "worker", ttlSeconds: "60" }],
     ["shared-tokens", { revoke: [7] }],
     ["shared-tokens", { set: 7 }],
@@ -169,10 +175,8 @@ test("every route rejects a body of the wrong shape, and changes nothing", async
     ["drill/writes", { durationMs: "2000" }],
     ["drill/outage", { durationMs: 2000, graceful: "true" }],
   ];
-  for (const [path, body] of bodies) {
-    const user = path === "certificates" ? controlPlaneNodeUser("n1") : admin;
-    await assert.rejects(call("POST", path, body, user), /400: failed to parse the request body: \w/, path);
-  }
+  for (const [path, body] of bodies)
+    await assert.rejects(call("POST", path, body, admin), /400: failed to parse the request body: \w/, path);
   assert.deepEqual([await backend.readRevision(), state.voters], [revision, 3]);
 });
 

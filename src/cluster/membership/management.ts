@@ -9,12 +9,6 @@ import { StatusError } from "#lib/base/errors.ts";
 import type { DeclaredRoute, HttpRequest, RouteAccess, RouteRequest } from "#lib/base/http.ts";
 import type { AdmissionOptions } from "./admission.ts";
 import { checkJoinRequest } from "./admission.ts";
-import {
-  agentCertificateRequestSchema,
-  renewAgentCertificate,
-  renewWitnessCertificate,
-  witnessCertificateRequestSchema,
-} from "#cluster/pki/old-releases.ts";
 import { reviewCertificate, reviewPath, reviewRequestSchema } from "#cluster/pki/certificate-review.ts";
 import type { DrillOperations } from "./drill.ts";
 import { drillRequestSchema, handleDrillRequest } from "./drill.ts";
@@ -37,7 +31,6 @@ import {
   sharedTokenChangeSchema,
 } from "./shared-token.ts";
 import { json, parseBody, withStatusErrors } from "#cluster/state/management-route.ts";
-import { nodeNameOf } from "#kube/contracts/node-identity.ts";
 import { joinRequestSchema } from "./join-messages.ts";
 
 export interface ManagementOptions extends AdmissionOptions {
@@ -54,26 +47,16 @@ const prefix = "/trivet/v1/";
 
 export function managementRoutes(options: ManagementOptions): DeclaredRoute[] {
   return [
-    // These requests carry their own proof: a token, or a signature by the key of the witness's certificate.
+    // These requests carry their own proof, a token.
     post("join", "anyone", (request) => join(options, request)),
     post("join/proof", "anyone", (request) =>
       createTokenProof(options, parseBody(proofRequestSchema, request)),
-    ),
-    post("certificates/witness", "anyone", (request) =>
-      renewWitnessCertificate(options, parseBody(witnessCertificateRequestSchema, request)),
-    ),
-    post("certificates", "nodes", (request) =>
-      renewAgentCertificate(
-        options,
-        nodeNameOf(request.user)!,
-        parseBody(agentCertificateRequestSchema, request),
-      ),
     ),
     {
       ...post(reviewPath, "nodes and administrators", (request) =>
         reviewCertificate(options.backend, parseBody(reviewRequestSchema, request)),
       ),
-      // A kubelet takes 403 for a server that cannot revoke certificates, and would accept the certificate.
+      // A kubelet of capability 5 accepts the certificate if the response is 403.
       deniesAsUnauthorized: true,
     },
     post("taints", "nodes and administrators", (request) =>
@@ -137,7 +120,7 @@ async function serveSharedTokens(options: ManagementOptions, request: HttpReques
   return { tokens: await listSharedTokens(options.backend) };
 }
 
-/** GET is the dry run of DELETE. A release without it would ignore a parameter, and remove the node. */
+/** GET is the dry run of DELETE. */
 async function serveRemoval(options: ManagementOptions, request: HttpRequest): Promise<object> {
   const encodedName = request.path.slice(`${prefix}nodes/`.length);
   if (!/^[^/]+$/.test(encodedName)) throw noSuchRoute(request);

@@ -46,8 +46,6 @@ export async function verifyNodeByReview(api: HttpHandler, name: string, socket:
     signal: AbortSignal.timeout(timeoutMs),
   });
   const bytes = body instanceof Uint8Array ? body : await buffer(body);
-  // API servers before capability 3 have no revocation, and return 403 to nodes for all unknown routes.
-  if (status === 403) return;
   if (status !== 200)
     throw new StatusError("ServiceUnavailable", `failed to review the client certificate: HTTP ${status}`);
   if (tryParseJson(v.object({ revoked: v.boolean() }), bytes)?.revoked !== false)

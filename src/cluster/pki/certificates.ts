@@ -28,12 +28,8 @@ export const issueCertificate = inSigningProcess("issue");
 export const signRequest = inSigningProcess("signRequest");
 /** Certifies a public key. The caller has authenticated the requester. */
 export const signPublicKey = inSigningProcess("signPublicKey");
-/** Reports whether a PKCS#10 request was signed with a certificate's key. Throws BadRequest if it is malformed. */
-export const holdsKeyOf = inSigningProcess("holdsKeyOf");
 /** Generates a key and a PKCS#10 request for it. */
 export const createRequest = inSigningProcess("createRequest");
-/** Creates a PKCS#10 request for an existing key, to replace only its certificate. */
-export const requestForKey = inSigningProcess("requestForKey");
 /** Parses the request in a CertificateSigningRequest. */
 export const readRequest = inSigningProcess("readRequest");
 /** Signs a request with the subject and SANs that it contains. The caller must have approved the request. */

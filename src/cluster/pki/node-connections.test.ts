@@ -9,7 +9,7 @@ import { type TestContext, test } from "node:test";
 import { managementRoutes } from "#cluster/membership/management.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import type { JoinResponse } from "#cluster/membership/join-messages.ts";
-import { createRequest, issueCertificate, requestForKey } from "./certificates.ts";
+import { createRequest, issueCertificate } from "./certificates.ts";
 import { admin, createTestCluster } from "#cluster/membership/management.test-support.ts";
 import { NodeConnections } from "./node-connections.ts";
 import { acceptsCertificate, memberGroupOf, reclaimNodeName } from "./node-credentials.ts";
@@ -24,7 +24,7 @@ test("a removed worker loses its watches and all API access, even after its name
   await remove("n2");
   await aborted;
   assert.equal(await statusOf(first), 401);
-  assert.equal(await statusOf(first, "/trivet/v1/certificates"), 401);
+  assert.equal(await statusOf(first, "/trivet/v1/taints"), 401);
 
   const second = await join("worker");
   assert.deepEqual([await statusOf(first), await statusOf(second)], [401, 200]);
@@ -33,7 +33,7 @@ test("a removed worker loses its watches and all API access, even after its name
   assert.deepEqual([await review(first), await review(second)], [{ revoked: true }, { revoked: false }]);
 });
 
-test("a node that joined through an earlier release works until it is removed", async (t) => {
+test("a node without a credential record works until it is removed", async (t) => {
   const { certify, remove, statusOf } = await start(t);
   const earlier = await certify("object-only");
   assert.equal(await statusOf(earlier), 200);
@@ -65,20 +65,6 @@ test("a control-plane node may change its key, and reclaims its name after a res
   await remove("n2");
   await reclaim();
   assert.deepEqual(await statuses(), [401, 401, 401]);
-});
-
-test("a removed witness cannot renew its certificate after its name is reused", async (t) => {
-  const { join, remove, management } = await start(t);
-  const renew = async ({ key, certificate }: KeyAndCertificate) =>
-    management.call("POST", "certificates/witness", {
-      address: "10.0.0.2",
-      certificate,
-      certificateRequest: await requestForKey("n2", key),
-    });
-  const first = await join("witness");
-  await remove("n2");
-  await renew(await join("witness"));
-  await assert.rejects(renew(first), /401: .* is revoked/);
 });
 
 test("an upstream kubelet's certificate is valid only if it was issued after the removal", async (t) => {
@@ -145,8 +131,8 @@ async function start(t: TestContext) {
   async function join(role: string): Promise<KeyAndCertificate> {
     const { key, request: certificateRequest } = await createRequest("n2");
     const body = { ...(await management.createJoinRequest(role)), certificateRequest };
-    const { worker, witness } = await management.call<JoinResponse>("POST", "join", body);
-    return { key, certificate: worker?.agentCertificate ?? witness?.peerCertificate ?? "" };
+    const { worker } = await management.call<JoinResponse>("POST", "join", body);
+    return { key, certificate: worker?.agentCertificate ?? "" };
   }
   const remove = (name: string) => management.call("DELETE", `nodes/${name}`, undefined, admin);
   const statusOf = async (client: KeyAndCertificate, path = "/api/v1/nodes") =>

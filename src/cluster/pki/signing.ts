@@ -4,7 +4,7 @@
  * (see `certificates.ts`), so arguments and results must be plain data.
  */
 import "reflect-metadata";
-import { createPrivateKey, createPublicKey, randomBytes, webcrypto, X509Certificate } from "node:crypto";
+import { createPrivateKey, createPublicKey, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import { StatusError } from "#lib/base/errors.ts";
@@ -101,16 +101,6 @@ export async function signPublicKey(
   return sign(authority, await new x509.PublicKey(publicKeyPem).export(), request, nowMs);
 }
 
-/** Reports whether the request (PEM) was signed with the certificate's key. Throws BadRequest if it is malformed. */
-export async function holdsKeyOf(requestPem: string, certificatePem: string): Promise<boolean> {
-  const parsed = parseRequest(requestPem);
-  const certificateKey = new X509Certificate(certificatePem).publicKey.export({
-    format: "der",
-    type: "spki",
-  });
-  return certificateKey.equals(Buffer.from(parsed.publicKey.rawData)) && parsed.verify();
-}
-
 /** Generates a key and a PKCS#10 request for it. The common name may be empty if there are DNS names. */
 export async function createRequest(
   commonName: string,
@@ -118,11 +108,6 @@ export async function createRequest(
 ): Promise<{ key: string; request: string }> {
   const keys = await generateKeys();
   return { key: await exportKey(keys.privateKey), request: await buildRequest(commonName, keys, dnsNames) };
-}
-
-/** Creates a PKCS#10 request for an existing key, to replace only its certificate. */
-export async function requestForKey(commonName: string, key: string): Promise<string> {
-  return buildRequest(commonName, await importKeys(key));
 }
 
 /** Returns the subject and SANs of the request in a CertificateSigningRequest. */

@@ -14,7 +14,7 @@ const participantSchema = v.object({
   role: nodeRoleSchema,
   isOnline: v.boolean(),
   isVoter: v.boolean(),
-  /** Absent if the node is too old to take part. */
+  /** Absent until the node has started. */
   position: v.optional(positionSchema),
   error: v.optional(v.string()),
 });

@@ -185,7 +185,7 @@ test("a secret that cannot be replaced is reported, and is replaced after all no
 test("only an administrator starts a rotation, and only if every node can take part", async (t) => {
   const cluster = await new Cluster(t).start(["a", "b"]);
   await assert.rejects(cluster.post("a", "keys", { generation: 2, isImmediate: true }, []), /Forbidden/);
-  await assert.rejects(cluster.rotate(2), /c\\" is too old/);
+  await assert.rejects(cluster.rotate(2), /c\\" has not reported its keys/);
   assert.equal(await readRotation(cluster.backend), undefined);
 });
 

@@ -25,7 +25,7 @@ export async function listParticipants(
     listMachines(replica.backend),
   ]);
   const machinesByName = Map.groupBy(machines, ({ name }) => name);
-  // A Node without a record has joined before capability 3, and must be upgraded before a rotation.
+  // A Node without a record has not checked in yet, and no rotation may leave it behind.
   const mayBeWorker = (name: string): boolean =>
     !members.some((each) => each.name === name) &&
     (machinesByName.get(name)?.some(({ isCurrent, role }) => isCurrent && role !== "control-plane") ?? true);

@@ -1,7 +1,6 @@
 /** Decides when a key rotation can start, and when it enters its next phase. Pure. */
 import { isBefore, phases } from "#cluster/pki/phases.ts";
 import type { Phase, Position } from "#cluster/pki/phases.ts";
-import { firstReleaseWith } from "#lib/base/old-releases.ts";
 import type { Participant, RotationStatus } from "./messages.ts";
 
 export interface RotationView {
@@ -55,7 +54,7 @@ export function startObstacles(nodes: readonly Participant[]): RotationStatus["o
     .filter(({ position }) => position === undefined)
     .map(({ name }) => ({
       node: name,
-      message: `node "${name}" is too old to take part, or has not started yet: run it with Trivet ${firstReleaseWith("keyRotation")} or later, or remove it`,
+      message: `node "${name}" has not reported its keys yet: start it, or remove it`,
     }));
 }
 

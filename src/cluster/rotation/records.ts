@@ -34,7 +34,7 @@ export const interruptedRotationKey = "/trivet/keys/interrupted";
 export const interruptedRotationSchema = v.pick(positionSchema, ["generation", "isImmediate"]);
 export type InterruptedRotation = v.InferOutput<typeof interruptedRotationSchema>;
 
-/** Each node reports when it starts. A node without a report is too old to take part in a rotation. */
+/** Each node reports when it starts. No rotation starts while a node has no report. */
 const reportSchema = v.object({
   /** The node has stored and installed the keys of this position. */
   position: positionSchema,

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { JoinResponse } from "#cluster/membership/join-messages.ts";
 import { createRequest } from "#cluster/pki/certificates.ts";
 import { createTestCluster } from "#cluster/membership/management.test-support.ts";
-import { publishApiSans } from "./reserved-hosts.ts";
+import { allowedWorkerHosts, publishApiSans } from "./reserved-hosts.ts";
 
 test("a worker's certificate is valid neither for the API nor for another node", async () => {
   const fixture = await createTestCluster();
@@ -16,9 +16,7 @@ test("a worker's certificate is valid neither for the API nor for another node",
     const request = { ...(await fixture.createJoinRequest("worker")), name, address, certificateRequest };
     return hostsOf((await fixture.call<JoinResponse>("POST", "join", request)).worker!);
   }
-  const user = { name: "system:node:object-only", groups: ["system:nodes", "trivet:nodes"] };
-  const renew = async (address: string) =>
-    hostsOf(await fixture.call("POST", "certificates", { address, certificateRequest }, user));
+  const allowed = (address: string) => allowedWorkerHosts(fixture.options, "object-only", address);
 
   assert.equal(await join("w.example.com", "10.0.0.2"), "DNS:w.example.com, IP Address:10.0.0.2");
   for (const name of [
@@ -31,7 +29,7 @@ test("a worker's certificate is valid neither for the API nor for another node",
   ])
     await assert.rejects(join(name, "10.0.0.3"), /403: .*choose another with --name/);
   assert.equal(await join("w", "10.0.0.7"), "DNS:w");
-  assert.equal(await renew("10.0.0.7"), "DNS:object-only, IP Address:10.0.0.7");
+  assert.deepEqual(await allowed("10.0.0.7"), ["object-only", "10.0.0.7"]);
   for (const address of ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.100", "10.43.0.1", "10.44.0.9", "127.0.0.1"])
-    assert.equal(await renew(address), "DNS:object-only");
+    assert.deepEqual(await allowed(address), ["object-only"]);
 });

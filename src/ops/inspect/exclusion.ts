@@ -65,10 +65,7 @@ async function checkIn(
 ): Promise<string | undefined> {
   const keys = readIssuedKeys(dataDir, node.role);
   try {
-    const { status } = await sendCheckIn(
-      { ...node, keys, force: false, nowMs: Date.now(), signal },
-      endpoints,
-    );
+    const { status } = await sendCheckIn({ ...node, keys, force: false, signal }, endpoints);
     // The running node may have replaced its key meanwhile.
     return status === "revoked" && equalJson(keys, readIssuedKeys(dataDir, node.role)) ? removed : undefined;
   } catch (error) {

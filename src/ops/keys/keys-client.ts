@@ -7,7 +7,7 @@ import type { RotationStatus } from "#cluster/rotation/messages.ts";
 import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
 import { retry } from "#lib/async/wait.ts";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
-import { callManagement, isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
+import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
 
 const machinesSchema = v.object({ machines: v.array(machineSchema) });
 
@@ -18,8 +18,7 @@ export interface KeysClient {
   status(report?: Report): Promise<RotationStatus>;
   /** Does nothing if the generation exists. */
   start(generation: number, isImmediate: boolean): Promise<RotationStatus>;
-  /** Undefined at capability 4, which has no records of machines. */
-  machines(): Promise<Machine[] | undefined>;
+  machines(): Promise<Machine[]>;
   /** Also removes a running node, but not a machine of another epoch. */
   removeNode(name: string, epoch?: number): Promise<"removed" | "already removed" | "unknown">;
 }
@@ -36,14 +35,10 @@ export function keysClient(dataDir: string, timeoutMs: number): KeysClient {
     status: (report) => query("GET", undefined, report),
     start: (generation, isImmediate) => query("POST", { generation, isImmediate }),
     machines: () =>
-      retryWhileUnavailable(async () => {
-        try {
-          return (await queryManagement(machinesSchema, dataDir, "GET", "machines")).machines;
-        } catch (error) {
-          if (isUnknownRoute(error)) return undefined;
-          throw error;
-        }
-      }, timeoutMs),
+      retryWhileUnavailable(
+        async () => (await queryManagement(machinesSchema, dataDir, "GET", "machines")).machines,
+        timeoutMs,
+      ),
     removeNode: (name, epoch) =>
       retryWhileUnavailable(async () => {
         try {

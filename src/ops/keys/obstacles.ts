@@ -1,9 +1,8 @@
-/** Finds what prevents a key rotation. The server knows only that a node once ran a release that can take part. */
+/** Finds what prevents a key rotation. */
 import type { RotationStatus } from "#cluster/rotation/messages.ts";
 import { errorMessage } from "#lib/base/errors.ts";
-import { releaseSupports } from "#lib/base/old-releases.ts";
 import { requireControlPlane, requireNode, requireRunningNode } from "#ops/admin-client/node-access.ts";
-import { isStarted, runningVersion } from "#ops/service/process-control.ts";
+import { isStarted } from "#ops/service/process-control.ts";
 import { openClusterView } from "#ops/upgrade/cluster-view.ts";
 import { readUpgrade } from "#ops/upgrade/lock.ts";
 import { ReleaseStore } from "#release/release-store.ts";
@@ -11,19 +10,14 @@ import type { Report } from "./keys-client.ts";
 
 interface NodeRelease {
   name: string;
-  /** Undefined for an upstream kubelet. */
-  version?: string | undefined;
   /** Set while an upgrade can be rolled back. */
   previous?: string | undefined;
 }
 
 /** Throws unless this host runs a control-plane node that serves `/trivet/v1/keys`. The node may be restarting. */
 export function requireRotatingNode(dataDir: string): void {
-  const { name } = requireNode(dataDir);
   requireControlPlane(dataDir);
   if (!isStarted(dataDir)) requireRunningNode(dataDir);
-  const obstacle = releaseObstacle({ name, version: runningVersion(dataDir) });
-  if (obstacle !== undefined) throw new Error(obstacle);
 }
 
 /** Never connects to `lostNode`. */
@@ -51,7 +45,7 @@ export async function findObstacles(
       ),
     );
     const own = { name: identity.name, previous: new ReleaseStore(dataDir).read("previous") };
-    return selectObstacles(status, [own, ...inspected.flat(), ...(await view.health()).nodes], lostNode);
+    return selectObstacles(status, [own, ...inspected.flat()], lostNode);
   } finally {
     await view.close?.();
   }
@@ -64,18 +58,11 @@ export function selectObstacles(
   lostNode: string | undefined,
 ): string[] {
   const byNode = new Map(obstacles.map(({ node, message }) => [node ?? message, message]));
-  for (const release of releases) {
-    const message = releaseObstacle(release);
-    if (message !== undefined) byNode.set(release.name, message);
-  }
+  for (const { name, previous } of releases)
+    if (previous !== undefined)
+      byNode.set(
+        name,
+        `node "${name}" can still roll back its upgrade: run the "trivet upgrade" command again to finish it`,
+      );
   return [...byNode].flatMap(([node, message]) => (node === lostNode ? [] : message));
-}
-
-function releaseObstacle({ name, version, previous }: NodeRelease): string | undefined {
-  if (version !== undefined && !releaseSupports(version, "keyRotation"))
-    return `node "${name}" is too old to take part in a key rotation: run "trivet upgrade --cluster" first`;
-  return (
-    previous &&
-    `node "${name}" can still roll back its upgrade: run the "trivet upgrade" command again to finish it`
-  );
 }

@@ -199,19 +199,16 @@ test("calls outlast restarts and retired certificates, but not a refusal", async
   );
 });
 
-test("old, downgraded and revertible nodes are obstacles, unless they are being locked out", () => {
-  const obstacles = ["old", "lost"].map((node) => ({ node, message: `${node} has no report` }));
+test("unreported and revertible nodes are obstacles, unless they are being locked out", () => {
+  const obstacles = ["new", "lost"].map((node) => ({ node, message: `${node} has no report` }));
   const releases = [
-    { name: "downgraded", version: "0.3.0" },
-    { name: "on-trial", version: "0.4.0", previous: "0.3.0" },
-    { name: "on-trial", version: "0.4.0" },
-    { name: "lost", version: "0.1.0" },
-    { name: "current", version: "0.4.0" },
-    { name: "upstream" },
+    { name: "on-trial", previous: "a" },
+    { name: "lost", previous: "a" },
+    { name: "current" },
   ];
   assert.match(
     selectObstacles({ obstacles }, releases, "lost").join("\n"),
-    /^old has no report\n.*"downgraded" is too old.*\n.*"on-trial" can still roll back.*$/,
+    /^new has no report\n.*"on-trial" can still roll back.*$/,
   );
 });
 

@@ -12,7 +12,6 @@ import { retryWhileUnavailable } from "./keys-client.ts";
 import { unknownNodeError } from "./lost-machine.ts";
 import type { LostMachine } from "./lost-machine.ts";
 import { findObstacles } from "./obstacles.ts";
-import { assumeMachines } from "./old-releases.ts";
 
 interface RotateOptions extends FollowOptions {
   dataDir: string;
@@ -41,7 +40,7 @@ export async function planKeyRotation(
   if (datastore !== undefined && datastore.external === undefined && datastore.failuresToQuorumLoss < 0)
     report('waiting for a quorum; "trivet status" shows the cause');
   const status = await client.status(report);
-  const machines = (await client.machines()) ?? assumeMachines(status, request);
+  const machines = await client.machines();
   const plan = choosePlan(
     request,
     { status, machines, self: requireNode(dataDir).name },

@@ -3,8 +3,7 @@
  * aggregated resources that have the names of built-in ones.
  */
 import assert from "node:assert/strict";
-import { generateKeyPairSync } from "node:crypto";
-import { requestForKey } from "#cluster/pki/signing.ts";
+import { createRequest } from "#cluster/pki/signing.ts";
 import type { HttpUser } from "#lib/base/http.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { minimalObject } from "../minimal-objects.test-support.ts";
@@ -50,9 +49,8 @@ const crds = [
   crd("networking.k8s.io", "networkpolicies", "Cluster"),
   crd("networking.k8s.io", "ingresses", "Cluster", "v9"),
 ];
-const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
 const signingRequest = {
-  request: btoa(await requestForKey("a", privateKey.export({ type: "pkcs8", format: "pem" }).toString())),
+  request: btoa((await createRequest("a")).request),
   signerName: "example.com/a",
   usages: ["any"],
 };

@@ -16,7 +16,6 @@ export interface Caller {
   authority: AuthorityName;
   /** The generation that issued the certificate. */
   generation: number;
-  publicKey: KeyObject;
   nextKey: KeyObject;
   /** The key that the caller holds, and then each key that signed the one before it in this list. */
   keyHashes: [string, ...string[]];
@@ -55,7 +54,7 @@ function verify(envelope: Envelope, newest: Authorities): Caller {
     keyHashes.push(keyHashOf(formerKey));
   }
   const nextKey = requireP256(createPublicKey(request.nextKey));
-  return { request, name, authority, generation, publicKey, nextKey, keyHashes };
+  return { request, name, authority, generation, nextKey, keyHashes };
 }
 
 function requireP256(key: KeyObject): KeyObject {

@@ -4,20 +4,12 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import { test } from "node:test";
 import { agentCertificateOf } from "#cluster/pki/agent-certificates.ts";
 import { createSuccessor } from "#cluster/pki/authorities.ts";
-import {
-  certificateCovers,
-  createRequest,
-  daysLeft,
-  issueCertificate,
-  requestForKey,
-} from "#cluster/pki/certificates.ts";
+import { certificateCovers, daysLeft, issueCertificate } from "#cluster/pki/certificates.ts";
 import { keyHashOf, revokeNode } from "#cluster/pki/node-credentials.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
-import { renewAgentCertificate, renewWitnessCertificate } from "#cluster/pki/old-releases.ts";
 import { writeStored } from "#cluster/state/stored-json.ts";
 import { Revocations } from "#datastore/replica/peers/revocations.ts";
 import type { HttpResponse } from "#lib/base/http.ts";
-import { writeReport } from "../records.ts";
 import { generations, identity, recordKey, startCluster, trustAt } from "./cluster.test-support.ts";
 import { signed } from "./messages.ts";
 import { serveCheckIn } from "./server.ts";
@@ -53,19 +45,6 @@ for (const [role, authority] of [
     assert.ok(daysLeft(tls.cert, state.nowMs) > 360);
     await revokeNode(backend, identity.name, state.nowMs);
     assert.partialDeepStrictEqual(await checkIn(joined), { status: "revoked", keys: joined });
-  });
-
-  test(`a ${role} renews at a server that has only the released routes, and keeps its key`, async (t) => {
-    const { joined, checkIn, serve, state } = await startCluster(t, role);
-    const endpoints = [await serve()];
-    assert.partialDeepStrictEqual(await checkIn(joined, { endpoints }), {
-      status: "unconfirmed",
-      keys: joined,
-    });
-    state.nowMs += 300 * dayMs;
-    const { tls } = (await checkIn(joined, { endpoints })).keys;
-    assert.equal(tls.key, joined.tls.key);
-    assert.ok(daysLeft(tls.cert, state.nowMs) > 360);
   });
 }
 
@@ -163,45 +142,4 @@ test("a worker renews for a new address, unless another node has it", async (t) 
   assert.deepEqual((await checkIn(joined, { address: "10.0.0.7" })).keys, joined);
   const { tls } = (await checkIn(joined, { address: "10.0.0.8" })).keys;
   assert.ok(certificateCovers(tls.cert, tls.ca, ["10.0.0.8"]));
-});
-
-test("with an old server, a worker keeps its key, and believes a revocation only of a registered key", async (t) => {
-  const { joined, checkIn, serve, backend } = await startCluster(t, "worker");
-  const { keys: unregistered } = await checkIn(joined, { force });
-  await writeReport(backend, "n1", undefined);
-  assert.equal((await checkIn(joined, { force })).keys.tls.key, joined.tls.key);
-  await revokeNode(backend, identity.name, 0);
-  const endpoints = [await serve()];
-  assert.equal((await checkIn(unregistered, { endpoints })).status, "unconfirmed");
-  assert.equal((await checkIn(joined, { endpoints })).status, "revoked");
-});
-
-test("after a rotation, the released route for workers certifies only the registered key", async (t) => {
-  const { joined, options, nodeObjects } = await startCluster(t, "worker");
-  const renew = (certificateRequest: string) =>
-    renewAgentCertificate({ ...options, authorities: generations[1] }, "n2", {
-      ...identity,
-      certificateRequest,
-    });
-  const request = await requestForKey("n2", joined.tls.key);
-  await renew(request);
-  await assert.rejects(renew((await createRequest("n2")).request), /not for the registered key/);
-  nodeObjects.clear();
-  await assert.rejects(renew(request), /no longer in this cluster/);
-});
-
-test("the released route for witnesses needs the key of a member's valid certificate from the same CA", async (t) => {
-  const { joined, options, state, members } = await startCluster(t, "witness");
-  const renew = (certificateRequest: string, authorities = generations[0]) =>
-    renewWitnessCertificate(
-      { ...options, authorities },
-      { ...identity, certificate: joined.tls.cert, certificateRequest },
-    );
-  const request = await requestForKey("n2", joined.tls.key);
-  await assert.rejects(renew((await createRequest("n2")).request), /not signed by the key/);
-  await assert.rejects(renew(request, generations[1]), /not issued by this cluster's peer CA/);
-  members.pop();
-  await assert.rejects(renew(request), /no longer in this cluster/);
-  state.nowMs += 400 * dayMs;
-  await assert.rejects(renew(request), /expired at/);
 });

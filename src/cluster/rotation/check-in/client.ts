@@ -30,20 +30,16 @@ const headStartMs = 1000;
  */
 export async function sendCheckIn(checkIn: CheckIn, endpoints: readonly string[]): Promise<CheckInResult> {
   let unchanged: CheckInResult | undefined;
-  const oldServers: string[] = [];
   const attempt = async (endpoint: string, lost: AbortSignal): Promise<CheckInResult> => {
     const result = await checkInAt(endpoint, { ...checkIn, signal: AbortSignal.any([checkIn.signal, lost]) });
-    if (result === undefined) oldServers.push(endpoint);
-    else if (result.status !== "unconfirmed" || !equalJson(result.keys, checkIn.keys)) return result;
-    else unchanged = result;
+    if (result.status !== "unconfirmed" || !equalJson(result.keys, checkIn.keys)) return result;
+    unchanged = result;
     throw new Error("the server has not confirmed the check-in");
   };
   try {
     return await firstToSucceed(endpoints, { headStartMs, attempt, discard: () => undefined });
   } catch (cause) {
     if (unchanged !== undefined) return unchanged;
-    if (oldServers.length > 0)
-      return (await import("./old-releases.ts")).renewAtOldServers(checkIn, oldServers);
     const failures = (cause as AggregateError).errors.map(
       (each, index) => `${endpoints[index]}: ${errorMessage(each)}`,
     );
@@ -51,8 +47,7 @@ export async function sendCheckIn(checkIn: CheckIn, endpoints: readonly string[]
   }
 }
 
-/** Returns undefined if the server is too old to have the route. */
-async function checkInAt(endpoint: string, checkIn: CheckIn): Promise<CheckInResult | undefined> {
+async function checkInAt(endpoint: string, checkIn: CheckIn): Promise<CheckInResult> {
   const { role, address, keys, force, error, signal } = checkIn;
   const next = generateKeyPairSync("ec", {
     namedCurve: "P-256",
@@ -70,7 +65,6 @@ async function checkInAt(endpoint: string, checkIn: CheckIn): Promise<CheckInRes
   } satisfies CheckInRequest);
   const options = { path: checkInPath, rejectUnauthorized: false, signal };
   const response = await callServer(endpoint, options, signed("request", request, keys.tls.key));
-  if (response.status === 403) return undefined;
   const envelope = tryParseJson(envelopeSchema, response.body);
   if (envelope === undefined) throw responseError(response);
   const { requestHash, newestCa, succession, outcome } = parseJson(

@@ -8,21 +8,19 @@ import * as v from "valibot";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import type { JoinResponse } from "#cluster/membership/join-messages.ts";
 import { createTestCluster } from "#cluster/membership/management.test-support.ts";
-import { managementRoutes } from "#cluster/membership/management.ts";
 import { createSuccessor } from "#cluster/pki/authorities.ts";
 import { createRequest, issueCertificate } from "#cluster/pki/certificates.ts";
 import { readIssuedKeys, writeJoinedKeys } from "#cluster/pki/issued-keys.ts";
 import type { IssuedKeys, IssuedRole } from "#cluster/pki/issued-keys.ts";
 import { NodeConnections } from "#cluster/pki/node-connections.ts";
 import { acceptsCertificate, credentialPrefix } from "#cluster/pki/node-credentials.ts";
-import { initialPosition } from "#cluster/pki/phases.ts";
 import type { Phase } from "#cluster/pki/phases.ts";
 import { trustOf } from "#cluster/pki/trust.ts";
 import type { Trust } from "#cluster/pki/trust.ts";
 import { withStatusErrors } from "#cluster/state/management-route.ts";
 import { readStored, writeStored } from "#cluster/state/stored-json.ts";
-import type { HttpHandler } from "#lib/base/http.ts";
-import { readReports, rotationKey, writeReport } from "../records.ts";
+import type { DeclaredRoute, HttpHandler } from "#lib/base/http.ts";
+import { readReports, rotationKey } from "../records.ts";
 import { sendCheckIn } from "./client.ts";
 import { checkInPath } from "./route.ts";
 import { serveCheckIn } from "./server.ts";
@@ -38,9 +36,8 @@ export function trustAt(generation: number, phase: Phase): Trust {
 }
 
 export async function startCluster(t: TestContext, role: IssuedRole) {
-  const { call, createJoinRequest, backend, state, members, options: base } = await createTestCluster();
+  const { call, createJoinRequest, backend, state, options: base } = await createTestCluster();
   state.nowMs = Date.now();
-  await writeReport(backend, "n1", { position: initialPosition });
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-check-in-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   const { key, request: certificateRequest } = await createRequest(identity.name);
@@ -60,17 +57,11 @@ export async function startCluster(t: TestContext, role: IssuedRole) {
   };
   let trust = trustAt(1, "done");
 
-  /** Without `handler`, the server has only the routes of 0.3.0. */
-  async function serve(handler?: HttpHandler): Promise<string> {
+  async function serve(handler: HttpHandler): Promise<string> {
     const connections = new NodeConnections(backend);
-    const extraRoutes = managementRoutes(options);
-    if (handler)
-      extraRoutes.push({
-        path: checkInPath,
-        methods: ["POST"],
-        access: "anyone",
-        handler: withStatusErrors(handler),
-      });
+    const extraRoutes: DeclaredRoute[] = [
+      { path: checkInPath, methods: ["POST"], access: "anyone", handler: withStatusErrors(handler) },
+    ];
     const api = testServer({ verifyNode: connections.verify, extraRoutes, bootstrap: false });
     t.after(() => Promise.all([api.close(), connections.close()]));
     await api.ready();
@@ -89,7 +80,6 @@ export async function startCluster(t: TestContext, role: IssuedRole) {
     dataDir,
     backend,
     state,
-    members,
     options,
     nodeObjects,
     endpoint,
@@ -99,10 +89,7 @@ export async function startCluster(t: TestContext, role: IssuedRole) {
     report: async () => (await readReports(backend)).get(identity.name),
     accepts: async ({ tls }: IssuedKeys) => acceptsCertificate(await record(), new X509Certificate(tls.cert)),
     checkIn: (keys: IssuedKeys, { endpoints = [endpoint], force = false, address = identity.address } = {}) =>
-      sendCheckIn(
-        { ...identity, address, role, keys, force, nowMs: state.nowMs, signal: t.signal },
-        endpoints,
-      ),
+      sendCheckIn({ address, role, keys, force, signal: t.signal }, endpoints),
     enter: async (generation: number, phase: Phase): Promise<void> => {
       trust = trustAt(generation, phase);
       await writeStored(backend, rotationKey, {

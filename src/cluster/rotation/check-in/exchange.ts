@@ -1,4 +1,4 @@
-/** The input, the result and the HTTP request of a check-in, for servers of any release. */
+/** The input, the result and the HTTP request of a check-in. */
 import type { IssuedKeys, IssuedRole } from "#cluster/pki/issued-keys.ts";
 import { failureSchema } from "#cluster/state/management-route.ts";
 import { splitHostPort } from "#lib/base/host-port.ts";
@@ -8,13 +8,11 @@ import type { BufferedResponse, RequestOptions } from "#lib/http/request.ts";
 
 export interface CheckIn {
   role: IssuedRole;
-  name: string;
   address: string;
   keys: IssuedKeys;
   force: boolean;
   /** Why the node has failed to install `keys`. */
   error?: string | undefined;
-  nowMs: number;
   signal: AbortSignal;
 }
 
@@ -28,20 +26,20 @@ export interface CheckInResult {
 
 const limits = { timeoutMs: 15_000, maxBytes: 1024 * 1024 };
 
-/** Sends a POST, or a GET if there is no body, on a new connection. */
+/** Sends a POST on a new connection. */
 export function callServer(
   endpoint: string,
   options: RequestOptions,
-  body?: object,
+  body: object,
 ): Promise<BufferedResponse> {
   const request = openRequest({
     ...splitHostPort(endpoint),
-    method: body === undefined ? "GET" : "POST",
+    method: "POST",
     headers: { "content-type": "application/json" },
     agent: false,
     ...options,
   });
-  return send(request, { body: body && JSON.stringify(body), ...limits });
+  return send(request, { body: JSON.stringify(body), ...limits });
 }
 
 /** The server does not know the node or its CA, so a retry is unlikely to help. */

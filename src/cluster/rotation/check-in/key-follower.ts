@@ -118,7 +118,7 @@ export class KeyFollower {
     this.#lastCheckInMs = clock.monotonicMs();
     const rank = (endpoint: string): number => (endpoint === this.#lastEndpoint ? 0 : 1);
     const { status, endpoint, keys } = await sendCheckIn(
-      { ...identity, role, keys: this.#keys, force: this.#isForced, error, nowMs: clock.nowMs(), signal },
+      { address: identity.address, role, keys: this.#keys, force: this.#isForced, error, signal },
       [...new Set(node.endpoints())].toSorted((a, b) => rank(a) - rank(b)),
     );
     if (status === "revoked") return node.onRevoked();

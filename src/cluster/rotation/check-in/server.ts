@@ -18,7 +18,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse } from "#lib/base/http.ts";
 import { equalJson } from "#lib/base/json.ts";
 import { parseJson } from "#lib/base/validate.ts";
-import { readReports, readRotation, requireNoRotation, writeReport } from "../records.ts";
+import { readRotation, requireNoRotation, writeReport } from "../records.ts";
 import { identifyCaller } from "./caller.ts";
 import type { Caller } from "./caller.ts";
 import { envelopeSchema, signed } from "./messages.ts";
@@ -39,7 +39,6 @@ const quorumTimeoutMs = 3000;
 /** A replica that has missed this many of a node's renewals still accepts its certificate. */
 const maxListedKeys = 5;
 
-/** Never responds with 403, which tells the node that the server is too old to have this route. */
 export async function serveCheckIn(
   options: CheckInOptions,
   trust: Trust,
@@ -136,15 +135,7 @@ async function renewIfDue(checkIn: CheckIn, epoch: number): Promise<string | und
       : witnessCertificateOf(caller.name, address, epoch);
   // The worker's address may belong to another node.
   if (!isDue && covers(contents.hosts)) return undefined;
-  const key = (await allServersAcceptNewKeys(checkIn)) ? caller.nextKey : caller.publicKey;
   const units = caller.keyHashes.slice(0, maxListedKeys);
-  const pem = key.export({ format: "pem", type: "spki" }).toString();
+  const pem = caller.nextKey.export({ format: "pem", type: "spki" }).toString();
   return signPublicKey(authority, pem, { ...contents, units }, checkIn.nowMs());
-}
-
-/** A server without a report predates capability 4, and rejects a new key until it is registered. */
-async function allServersAcceptNewKeys({ backend, membership, trust }: CheckIn): Promise<boolean> {
-  if (trust.position.generation > 1) return true;
-  const reports = await readReports(backend, { serializable: true });
-  return (await membership.members()).every(({ name, witness }) => witness === true || reports.has(name));
 }

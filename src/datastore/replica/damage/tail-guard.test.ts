@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { planRecovery } from "#cluster/recovery/recovery.ts";
+import { StatusError } from "#lib/base/errors.ts";
 import { ManualWorld } from "../manual-world.test-support.ts";
 
 const value = Buffer.from("the acknowledged value");
@@ -57,6 +58,15 @@ test("a member that may have lost a write elects no leader until the member with
   for (const at of [0, 1]) world.start(at);
   assert.throws(() => planRecovery([0, 1, 2].map((at) => world.node(at).survey())), /nothing to recover/);
   assert.deepEqual(await countAfterElection(world), [1, 1, 1]);
+});
+
+test("a voter that does not report the end of its log is no evidence that nothing was lost", async () => {
+  const world = await writeAndLosePower([2]);
+  corruptLastWrite(world, 1);
+  world.start(2);
+  world.start(1).replica.rpc.call = () => Promise.reject(new StatusError("NotImplemented", "unknown method"));
+  await world.run(10_000);
+  assert.deepEqual([world.leader(), world.node(1).replica.log.isTailInDoubt], [-1, true]);
 });
 
 test("it does not vote for a shorter log if the member with the write fails again", async () => {

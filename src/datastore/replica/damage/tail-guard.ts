@@ -9,7 +9,6 @@
  * 3. Once its own log reaches that end, it has everything that it may have lost.
  */
 
-import { hasReason } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { hasQuorum, isVoter } from "#datastore/raft/configuration.ts";
 import type { Raft } from "#datastore/raft/raft.ts";
@@ -86,9 +85,8 @@ export class TailGuard {
         peer,
         readLogEnd(await this.#options.rpc.call(peer, "logEnd", new Uint8Array(0), pollTimeoutMs)),
       );
-    } catch (error) {
-      // Nodes before capability 5 cannot tell. Any other failure is retried.
-      if (hasReason(error, "NotImplemented")) this.#ends.set(peer, this.#ownEnd());
+    } catch {
+      // The next tick polls again.
     }
     this.#polling.delete(peer);
   }

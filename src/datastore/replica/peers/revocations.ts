@@ -37,7 +37,7 @@ export class Revocations {
     if (record.formerKeyHashes?.includes(keyHash)) return true;
     const epoch = /(?:^|, )DNS:epoch_(\d+)/.exec(certificate.subjectAltName ?? "")?.[1] ?? 0;
     if (Number(epoch) >= epochOf(record)) return false;
-    // Nodes before capability 4 renew a witness's certificate without its epoch, and keep its key.
+    // The registered key identifies the name's current machine, even in a certificate that states no epoch.
     return keyHash !== record.keyHash;
   }
 
