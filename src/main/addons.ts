@@ -48,7 +48,6 @@ interface PodNode extends NodeContext {
  * bind the first port, and later ones the second.
  */
 const dnsPorts = [53, 253];
-const oldReleases = () => import("#addons/manager/old-releases.ts");
 const checks = () => import("#addons/readiness/checks.ts");
 
 export const addonParts: Partial<Record<AddonName, AddonParts>> = {
@@ -106,9 +105,8 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
     check: async () => (await import("#ingress/readiness.ts")).createIngressCheck(),
   },
   mdns: {
-    server: async ({ identity, replica }, _api, client) => ({
+    server: async ({ identity, replica }) => ({
       objects: [mdnsService],
-      prepare: async () => (await oldReleases()).requireCurrentNodes(client, "mdns", "mDNS names"),
       start: async (context) =>
         (await import("#addons/mdns/controller.ts")).startMdnsController({
           ...context,
@@ -138,9 +136,7 @@ export const addonParts: Partial<Record<AddonName, AddonParts>> = {
     check: async () => (await checks()).checkMetrics,
   },
   "pod-certificates": {
-    server: async ({ identity, replica, currentPki }, _api, client) => ({
-      prepare: async () =>
-        (await oldReleases()).requireCurrentNodes(client, "kubernetes137", "pod certificates"),
+    server: async ({ identity, replica, currentPki }) => ({
       start: async (context) =>
         (await import("#addons/pod-certificates/signer.ts")).startSigner({
           ...context,

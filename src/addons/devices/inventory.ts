@@ -4,7 +4,6 @@ import type { Cluster, Finding } from "#addons/readiness/check.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { deviceReportSchema } from "#kube/contracts/device-report.ts";
 import type { ReportedDevice } from "#kube/contracts/device-report.ts";
-import { nodePredates } from "#kube/contracts/node-capability.ts";
 import type { Node } from "#kube/kinds/resources.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
@@ -20,8 +19,6 @@ export interface DeviceInventory {
   unchecked: { node: string; reason: string }[];
 }
 
-const tooOld = "it must be upgraded first";
-
 export async function takeInventory(client: ApiClient, nodes: readonly Node[]): Promise<DeviceInventory> {
   const responses = await Promise.all(nodes.map((node) => devicesOf(client, node)));
   const inventory: DeviceInventory = { devices: [], unchecked: [] };
@@ -34,18 +31,14 @@ export async function takeInventory(client: ApiClient, nodes: readonly Node[]): 
 }
 
 export async function checkDevices({ client, nodes }: Cluster): Promise<Finding[]> {
-  return (await takeInventory(client, nodes)).unchecked.flatMap(({ node, reason }): Finding[] =>
-    reason === tooOld
-      ? [{ cause: `node ${node} offers no devices: ${reason}`, kind: "note" }]
-      : waitingFor("the list of devices from", [node]),
-  );
+  const { unchecked } = await takeInventory(client, nodes);
+  return unchecked.flatMap(({ node }) => waitingFor("the list of devices from", [node]));
 }
 
 /** Returns the reason if the node cannot list its devices. */
 async function devicesOf(client: ApiClient, node: Node): Promise<ReportedDevice[] | string> {
   const { name } = node.metadata;
   if (!isReadyTrivetNode(node)) return "it is not a Ready Trivet node";
-  if (nodePredates(node, "hostDevices")) return tooOld;
   try {
     const report = await client.getPath(`/api/v1/nodes/${name}/proxy/devices`);
     return validate(deviceReportSchema, report, `the devices of node ${name}`).devices;

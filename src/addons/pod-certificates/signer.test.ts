@@ -19,7 +19,6 @@ import { PodAuthorities } from "./authorities.ts";
 import { findBundle } from "./bundle.ts";
 import { podCertificateSecrets } from "./key-rotation.ts";
 import { podIn, requestIn, serviceIn } from "./objects.test-support.ts";
-import { requireCurrentNodes } from "#addons/manager/old-releases.ts";
 import { startSigner } from "./signer.ts";
 
 const first = await createAuthorities();
@@ -236,19 +235,6 @@ test("a leader that lags behind a rotation never brings the old CA back", async 
   await cluster.enter("accept", false);
   await cluster.record("retire", false);
   assert.ok(!(await cluster.authorities.bundle(old, Date.now())).includes(old));
-});
-
-test("the add-on cannot be enabled while a node runs an earlier release", async () => {
-  const { api } = new Cluster();
-  await requireCurrentNodes(api.client, "kubernetes137", "certificates");
-  api.put("nodes", {
-    metadata: { name: "old" },
-    status: { nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } },
-  });
-  await assert.rejects(
-    requireCurrentNodes(api.client, "kubernetes137", "certificates"),
-    /upgrade or remove old$/,
-  );
 });
 
 test("the signer certifies each family of keys that a kubelet generates", async (t) => {

@@ -9,7 +9,7 @@ export type AddonCheck = (cluster: Cluster) => Finding[] | Promise<Finding[]>;
 
 export interface Cluster {
   client: ApiClient;
-  /** The Ready nodes that can run add-ons. The others catch up when they return or are upgraded. */
+  /** The Ready nodes that run Trivet. The others catch up when they return. */
   nodes: Node[];
   isEnabled(addon: string): boolean;
 }

@@ -15,7 +15,7 @@ function node(name: string, fencing?: { status: string; reason?: string; message
   ];
   return {
     metadata: { name, annotations: { [portsAnnotation]: '{"80":""}' } },
-    status: { conditions, nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } },
+    status: { conditions, nodeInfo: { kubeletVersion: "v1.37.0+trivet.0.5.0" } },
   } as unknown as Node;
 }
 
@@ -65,15 +65,6 @@ test("fencing works only on the nodes that status counts as ready for it", async
     "fault: node n3 cannot be fenced: no watchdog",
     "fault: node n4 cannot be fenced: fenced, and out of service until it is back",
   ]);
-});
-
-test("no add-on waits for a node that runs 0.1.0", async () => {
-  const old = node("old");
-  old.metadata.annotations = {};
-  old.status!.nodeInfo!.kubeletVersion = "v1.32.13+trivet.0.1.0";
-  const cluster = { nodes: [node("n1", { status: "True" }), old], pods: [] };
-  for (const name of ["fencing", "ingress"])
-    assert.deepEqual(await watchAddon(name, cluster).poll(), [], name);
 });
 
 test("replicated storage names the nodes whose volumes cannot fail over", async () => {

@@ -4,7 +4,6 @@ import type { ApiClient } from "#kube/client/types.ts";
 import { isReadyTrivetNode } from "#ops/status/trivet-nodes.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
 import { type AddonName, isBuiltInAddon } from "#kube/contracts/addons.ts";
-import { nodePredates } from "#kube/contracts/node-capability.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import { fault } from "./check.ts";
 import type { AddonCheck, Cluster, Finding } from "./check.ts";
@@ -31,7 +30,7 @@ export function createObstacleFinder(
     const { items } = await client.list(resources.nodes);
     const cluster: Cluster = {
       client,
-      nodes: items.filter((node) => isReadyTrivetNode(node) && !nodePredates(node, "nodeAddons")),
+      nodes: items.filter(isReadyTrivetNode),
       isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
     };
     const obstacles: Obstacle[] = [];

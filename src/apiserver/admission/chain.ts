@@ -30,7 +30,6 @@ import { nodeRestriction } from "./node-restriction/node-restriction.ts";
 import { defaultTolerations } from "./default-tolerations.ts";
 import { priority, runtimeClass, taintNewNodes } from "./pod-defaults.ts";
 import { serviceAccount } from "./service-account.ts";
-import { versionSkew } from "./version-skew.ts";
 import { mutatingWebhooks, validatingWebhooks } from "./webhooks/admission-webhooks.ts";
 import type { WebhookClient } from "./webhooks/webhook-client.ts";
 import {
@@ -77,7 +76,6 @@ export function admissionPlugins(options: {
     podTopologyLabels(registry),
     nodeDeclaredFeatures(registry),
     podResize(registry),
-    versionSkew(registry),
     ...options.extra,
     rbacEscalation(options),
     policyParameters(registry, authorizer),

@@ -5,8 +5,6 @@ import { templateAt, workloadResources } from "#kube/kinds/core/workload-templat
 import type { AdmissionRequest } from "./admission.ts";
 
 export interface FoundTemplate {
-  /** The template's field path from the root of the object. */
-  path: string;
   metadata: ObjectMeta | undefined;
   spec: PodSpec;
 }
@@ -21,5 +19,5 @@ export function findPodTemplate({
   const path = workloadResources.find((each) => each.group === group && each.plural === plural)?.path;
   if (path === undefined || subresource !== "") return undefined;
   const template = templateAt(object, path);
-  return template?.spec && { path, metadata: template.metadata, spec: template.spec };
+  return template?.spec && { metadata: template.metadata, spec: template.spec };
 }

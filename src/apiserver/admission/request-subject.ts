@@ -5,7 +5,6 @@
 import { isUtf8 } from "node:buffer";
 import { requestBlockOf } from "#kube/kinds/certificates/certificate-signing-request.ts";
 import { decodeDer } from "#lib/tls/certificate.ts";
-import { blocksForOldSigners } from "./old-releases.ts";
 
 const oids = { commonName: "550403", organization: "55040a" };
 const tags = { integer: 2, oid: 6, sequence: 0x30, set: 0x31 };
@@ -21,13 +20,12 @@ const decoders: Readonly<Record<number, (bytes: Buffer) => string | undefined>> 
   /* BMPString */ 30: (bytes) => Buffer.from(bytes).swap16().toString("utf16le"),
 };
 
-/** Returns an attribute's values in `spec.request`, or undefined if a signer might read others. A guard must then refuse. */
+/** Returns an attribute's values in `spec.request`, or undefined if the signer might read others. A guard must then refuse. */
 export function subjectValues(encoded: string, attribute: keyof typeof oids): string[] | undefined {
-  const verified = Buffer.from(requestBlockOf(encoded) ?? "", "base64");
-  const others = blocksForOldSigners(encoded).filter((each) => !each.equals(verified));
   try {
-    const attributes = [verified, ...others].flatMap(readSubject);
-    return attributes.filter(({ oid }) => oid === oids[attribute]).map(({ text }) => text);
+    return readSubject(Buffer.from(requestBlockOf(encoded) ?? "", "base64"))
+      .filter(({ oid }) => oid === oids[attribute])
+      .map(({ text }) => text);
   } catch {
     return undefined;
   }

@@ -115,21 +115,6 @@ test("a pod from Kubernetes 1.36 can be updated and resized, and never changes i
   });
 });
 
-test("empty pod-level resources are dropped while a node would take them to mean BestEffort", async (t) => {
-  api.put("nodes", {
-    metadata: { name: "old" },
-    status: { nodeInfo: { kubeletVersion: "v1.36.3+trivet.0.4.0" } },
-  });
-  t.after(() => api.remove("nodes", "old"));
-  await setImmediate();
-  const { pod } = await create({ resources: { limits: {} }, containers: fixed });
-  assert.deepEqual([pod.spec.resources, pod.status.qosClass], [undefined, "Guaranteed"]);
-  assert.deepEqual(
-    (await create({ resources: { limits: whole }, containers: fixed })).pod.spec.resources.limits,
-    whole,
-  );
-});
-
 test("a new BestEffort pod with empty pod-level resources cannot gain requests", async () => {
   const { path } = await create({ resources: {}, containers: containersWith({}) });
   assert.match((await resize(path, { requests: half })).body.message, /Pod QOS Class may not change/);

@@ -75,7 +75,7 @@ export function evaluateGateways(
         specProblem ??
         classes.get(spec.gatewayClassName) ??
         parametersProblem(spec.infrastructure?.parametersRef) ??
-        exposureOf(draft.view, object, hasExternalProxy) ??
+        exposureOf(object, hasExternalProxy) ??
         (wrongType
           ? new Problem("UnsupportedAddress", `addresses of type ${wrongType} are not supported`)
           : undefined);

@@ -2,11 +2,9 @@
  * An internal Gateway is reachable only from pods and nodes. It has its own Service, whose NodePorts the nodes' service
  * proxies close to other clients, and it is never served on a shared port or behind a load balancer.
  */
-import { nodePredates } from "#kube/contracts/node-capability.ts";
 import { internalAnnotation } from "../names.ts";
 import type { Gateway } from "./gateway-api.ts";
-import { keyOf, Problem } from "./view.ts";
-import type { View } from "./view.ts";
+import { Problem } from "./view.ts";
 
 /** A mistyped value must not expose the Gateway. */
 export function isInternal({ spec }: Gateway): boolean {
@@ -14,7 +12,7 @@ export function isInternal({ spec }: Gateway): boolean {
 }
 
 /** Returns why an internal Gateway cannot be kept inside the cluster, in which case it must not be served. */
-export function exposureOf(view: View, gateway: Gateway, hasExternalProxy: boolean): Problem | undefined {
+export function exposureOf(gateway: Gateway, hasExternalProxy: boolean): Problem | undefined {
   if (!isInternal(gateway)) return undefined;
   if (gateway.spec.addresses?.some(({ value }) => value))
     return new Problem(
@@ -22,9 +20,5 @@ export function exposureOf(view: View, gateway: Gateway, hasExternalProxy: boole
       "an internal Gateway has only a cluster IP: remove spec.addresses",
     );
   if (hasExternalProxy) return new Problem("Invalid", "an internal Gateway requires Trivet's Service proxy");
-  const outdated = view.list("Node").find((node) => nodePredates(node, "internalGateways"));
-  return (
-    outdated &&
-    new Problem("Invalid", `node ${keyOf(outdated)} does not support internal Gateways: upgrade it`)
-  );
+  return undefined;
 }

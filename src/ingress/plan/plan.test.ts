@@ -15,7 +15,6 @@ import { frameOf, gateway, gatewayClass, planOf, route, web } from "./plan.test-
 import type { Plan } from "./plan.ts";
 import { conditionTrueUnless, nextStatus } from "./status.ts";
 import { Problem } from "./view.ts";
-import type { View } from "./view.ts";
 import { deniedRanges, parseRange } from "./address-ranges.ts";
 
 function ingress(host: string, annotations: Record<string, string> = {}, path = "/"): KubeObject {
@@ -169,16 +168,14 @@ test("an internal Gateway is served only on closed NodePorts, or not at all", ()
   const { status } = planOf(...cluster, internal(), stored).reports.find(({ kind }) => kind === "Gateway")!;
   assert.deepEqual(status.addresses, [{ type: "IPAddress", value: "10.96.0.9" }]);
 
-  const oldNode = { ...node(2, "{}"), status: { nodeInfo: { kubeletVersion: "v1.36.3+trivet.0.4.0" } } };
   const unsafe = [
     [internal()],
     [internal(), { ...stored, metadata: { ...stored.metadata, annotations: {} } }],
     [internal(), { ...stored, spec: { ...stored.spec, type: "LoadBalancer" } }],
     [internal({ addresses: [{ type: "IPAddress", value: "192.0.2.1" }] }), stored],
-    [internal(), stored, oldNode],
   ];
   for (const [index, objects] of unsafe.entries()) assert.deepEqual(sitesOf(...objects), [], `case ${index}`);
-  assert.match(exposureOf({} as View, internal() as Gateway, true)!.message, /Service proxy/);
+  assert.match(exposureOf(internal() as Gateway, true)!.message, /Service proxy/);
 });
 
 test("an address that cannot be assigned is rejected, as is a NodePort that the proxies already use", () => {

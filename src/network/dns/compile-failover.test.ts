@@ -8,15 +8,7 @@ import { kubernetesVersion } from "#lib/base/version.ts";
 import type { Node } from "#network/state/objects.ts";
 import { planFailover } from "./compile-failover.ts";
 
-const states = [
-  "healthy",
-  "old",
-  "not ready",
-  "unreachable",
-  "DNS failed",
-  "upstream",
-  "foreign CIDR",
-] as const;
+const states = ["healthy", "not ready", "unreachable", "DNS failed", "upstream", "foreign CIDR"] as const;
 type State = (typeof states)[number];
 
 test("a node queries other nodes exactly if they can answer, and at most eight", async () => {
@@ -25,7 +17,7 @@ test("a node queries other nodes exactly if they can answer, and at most eight",
     fc.property(clusters, fc.nat(), fc.boolean(), (cluster, seed, hasExternalCni) => {
       const own = seed % cluster.length;
       const addressOf = (index: number) => (hasExternalCni ? `192.0.2.${index}` : `10.42.${index}.1`);
-      const canAnswer: State[] = ["healthy", hasExternalCni ? "foreign CIDR" : "old"];
+      const canAnswer: State[] = hasExternalCni ? ["healthy", "foreign CIDR"] : ["healthy"];
       const expected = cluster.flatMap((state, index) =>
         index !== own && canAnswer.includes(state)
           ? [`${addressOf(index)}:${hasExternalCni ? 253 : 53}`]
@@ -48,13 +40,12 @@ test("a node queries other nodes exactly if they can answer, and at most eight",
 });
 
 function nodeIn(state: State, index: number): Node {
-  const versions: Partial<Record<State, string>> = { old: "v1.36.0+trivet.0.4.0", upstream: "v1.37.0" };
   return {
     metadata: { name: `n${index}` },
     spec: { podCIDR: `10.${state === "foreign CIDR" ? 99 : 42}.${index}.0/24` },
     status: {
       addresses: [{ type: "InternalIP", address: `192.0.2.${index}` }],
-      nodeInfo: { kubeletVersion: versions[state] ?? kubernetesVersion },
+      nodeInfo: { kubeletVersion: state === "upstream" ? "v1.37.0" : kubernetesVersion },
       conditions: [
         { type: "Ready", status: state === "not ready" ? "Unknown" : "True" },
         ...(state === "DNS failed" ? [{ type: networkConditions.dns, status: "True" }] : []),

@@ -4,7 +4,6 @@
  */
 import { parseKubeletVersion } from "#lib/base/version.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
-import { nodePredates } from "#kube/contracts/node-capability.ts";
 import { familyOf, filterByFamily, nthAddressInCidr, splitCidrs } from "#kube/kinds/ip-families.ts";
 import { formatCidr, parseCidr } from "#kube/kinds/ip.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
@@ -64,7 +63,6 @@ export function planFailover(
     return podCIDR && nthAddressInCidr(podCIDR, 1);
   };
   const serverOf = (node: Node): DnsFailover["peers"] => {
-    if (self.hasExternalCni && nodePredates(node, "dnsFailover")) return [];
     const [ip, port] = self.hasExternalCni
       ? [inFamily(peerAddresses([node], self)), serverPort]
       : [gatewayOf(node), dnsPort];

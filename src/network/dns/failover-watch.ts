@@ -1,6 +1,5 @@
 /** Keeps the plan of compile-failover.ts current, for the owner of the Service table. */
 import type { Informer } from "#kube/client/types.ts";
-import { nodePredates } from "#kube/contracts/node-capability.ts";
 import { type IpFamily, filterByFamily } from "#kube/kinds/ip-families.ts";
 import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { equalJson } from "#lib/base/json.ts";
@@ -33,8 +32,7 @@ export function watchFailover(
     onChange();
   };
   const burst = new BurstTrigger(clock, invalidate);
-  const inputsOf = (each?: Node) =>
-    each && [servesDns(each), nodePredates(each, "dnsFailover"), each.spec?.podCIDR, each.status?.addresses];
+  const inputsOf = (each?: Node) => each && [servesDns(each), each.spec?.podCIDR, each.status?.addresses];
   const subscriptions = [
     machines.onAvoidance(invalidate),
     nodes.onChange((current, old) => {

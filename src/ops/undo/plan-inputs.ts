@@ -2,8 +2,7 @@
  * Gathers the inputs for planning `trivet undelete` and `trivet rollback`: past objects from the node's journal of
  * changes or from a backup, and live objects from the API.
  */
-import { hasReason, StatusError } from "#lib/base/errors.ts";
-import { isSkewedKind } from "#kube/contracts/skewed-apis.ts";
+import { StatusError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { customResourceDefinitions } from "#kube/kinds/resources.ts";
@@ -117,8 +116,6 @@ async function listLive(
         ),
       );
     } catch (error) {
-      // A server of an earlier release has no such objects to offer.
-      if (hasReason(error, "NotFound") && isSkewedKind({ group, plural })) return;
       // Tolerate failures for custom resources, because their CRD or conversion webhook may be what is being restored.
       if (isBuiltIn(type) || !(error instanceof StatusError)) throw error;
       if (error.reason !== "NotFound") warnings.push(`failed to list ${plural}.${group}: ${error.message}`);

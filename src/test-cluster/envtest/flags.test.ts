@@ -43,7 +43,7 @@ test("admission plugins have kube-apiserver's defaults, and Trivet's own cannot 
   const disabled = (...args: string[]) => disabledPlugins(parse(...args).flags);
   assert.deepEqual(disabled(), ["NodeRestriction"]);
   assert.deepEqual(disabled("--enable-admission-plugins=NodeRestriction"), []);
-  assert.deepEqual(disabled("--disable-admission-plugins=ServiceAccount,VersionSkew"), [
+  assert.deepEqual(disabled("--disable-admission-plugins=ServiceAccount,TrivetConfigMaps"), [
     "NodeRestriction",
     "ServiceAccount",
   ]);

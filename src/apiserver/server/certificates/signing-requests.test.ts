@@ -82,9 +82,3 @@ test("admission reads a subject in any string type that validation accepts", () 
   assert.equal(errorsOf(pemOf(bmpRequest)), "");
   assert.deepEqual(subjectValues(btoa(pemOf(bmpRequest)), "organization"), ["team"]);
 });
-
-test("admission also sees a block that only the signer of an older release would find", () => {
-  const request = btoa(`x${pemOf(der)}${pemOf(Buffer.from(requests.ed25519, "base64"))}`);
-  assert.deepEqual(subjectValues(request, "commonName"), ["a", "a"]);
-  assert.deepEqual(subjectValues(btoa(pemOf(der)), "commonName"), ["a"]);
-});

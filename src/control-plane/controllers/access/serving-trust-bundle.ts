@@ -2,10 +2,8 @@
  * Publishes the CA certificates of the API server as the only ClusterTrustBundle of its signer. The bundle is named after
  * its content, so a key rotation replaces it.
  */
-import { nodePredates } from "#kube/contracts/node-capability.ts";
 import { servingBundlePrefix, servingSignerName } from "#kube/contracts/serving-trust-bundle.ts";
-import { clusterTrustBundles, nodes } from "#kube/kinds/resources.ts";
-import type { Node } from "#kube/kinds/resources.ts";
+import { clusterTrustBundles } from "#kube/kinds/resources.ts";
 import { create, digest, ignoreNotFound, on, remove, update } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import type { ClusterTrust } from "./cluster-trust.ts";
@@ -15,14 +13,7 @@ const key = "bundle";
 export function servingTrustBundleController(trust: ClusterTrust): Controller {
   return {
     name: "kube-apiserver-serving-clustertrustbundle-publisher-controller",
-    triggers: [
-      on(clusterTrustBundles, ({ spec }) => (spec.signerName === servingSignerName ? [key] : [])),
-      on(
-        nodes,
-        () => [key],
-        (node, old) => isTooOld(old) && !isTooOld(node),
-      ),
-    ],
+    triggers: [on(clusterTrustBundles, ({ spec }) => (spec.signerName === servingSignerName ? [key] : []))],
     initialKeys: [key],
     subscribe: (enqueue) => trust.rotation?.onChange(() => enqueue(key)),
     writes: [clusterTrustBundles],
@@ -34,9 +25,6 @@ function* planBundle(view: View, trustBundle: string): Plan {
   const published = view
     .list(clusterTrustBundles)
     .filter(({ spec }) => spec.signerName === servingSignerName);
-  // Only the first bundle waits for an upgrade to finish. Nodes report their own release, so a node could otherwise keep
-  // a retired CA published.
-  if (published.length === 0 && view.list(nodes).some(isTooOld)) return;
   const name = servingBundlePrefix + (yield* digest(trustBundle, "hex")).slice(0, 24);
   const spec = { signerName: servingSignerName, trustBundle };
   const found = view.get(clusterTrustBundles, undefined, name);
@@ -54,8 +42,4 @@ function* planBundle(view: View, trustBundle: string): Plan {
     // Pods still read a bundle that a finalizer keeps.
     else if (other.spec.trustBundle !== trustBundle)
       yield* ignoreNotFound(update(clusterTrustBundles, { ...other, spec }));
-}
-
-function isTooOld(node: Node | undefined): boolean {
-  return nodePredates(node, "kubernetes137");
 }
