@@ -36,6 +36,7 @@ import { defaultPorts } from "#cluster/state/defaults.ts";
 import type { NodeContext } from "./components/context.ts";
 import { DiskReserve } from "./components/disk-reserve.ts";
 import { startLogRotation } from "./components/log-rotation.ts";
+import { migrateNode, openNodeMigrations } from "./data-migrations/migrate-node.ts";
 import { AddressWatcher } from "#ops/setup/address-watcher.ts";
 import { resolveStartupAddress, withSecondAddress } from "#ops/setup/node-address.ts";
 
@@ -69,10 +70,10 @@ export async function serve(options: ServeOptions): Promise<void> {
   }
   if (isWritableByOthers(options.dataDir))
     logger.warn(`other users can replace the node's files: run "chmod go-w ${options.dataDir}"`);
-  const found =
-    storedIdentity === undefined
-      ? await createFirstNode(options, components === "api")
-      : await resolveStartupAddress(options.dataDir, storedIdentity, logger);
+  if (storedIdentity === undefined) await createFirstNode(options, components === "api");
+  const migrations = openNodeMigrations(options.dataDir, logger);
+  let found = readIdentity(options.dataDir)!;
+  if (storedIdentity !== undefined) found = await resolveStartupAddress(options.dataDir, found, logger);
   const identity = saveEtcdApiPort(
     options.dataDir,
     withSecondAddress(options.dataDir, found),
@@ -91,7 +92,7 @@ export async function serve(options: ServeOptions): Promise<void> {
   startLogRotation(options.dataDir, logger);
   const lifecycle = new Lifecycle(logger);
   const hostAddress = lifecycle.add("address watcher", new AddressWatcher(options.dataDir, identity, logger));
-  const node = { dataDir: options.dataDir, identity, hostAddress, fencing, lifecycle, logger };
+  const node = { dataDir: options.dataDir, identity, hostAddress, fencing, migrations, lifecycle, logger };
   try {
     // Startup may wait a long time for a leader. A stop signal abandons it, which is as safe as a crash.
     const running = await Promise.race([lifecycle.start(() => startNode(node, options)), stopSignal]);
@@ -125,7 +126,8 @@ async function shutDown(lifecycle: Lifecycle, logger: Logger): Promise<void> {
 }
 
 /** Each role is loaded lazily, so that a node keeps only the code that it runs in memory. */
-async function startNode(node: NodeContext, { components, port }: ServeOptions): Promise<void> {
+async function startNode(stored: NodeContext, { components, port }: ServeOptions): Promise<void> {
+  const node = { ...stored, identity: await migrateNode(stored) };
   const { dataDir, identity, lifecycle, logger } = node;
   const apiOnly = components.includes("api");
   const mesh =

@@ -98,6 +98,8 @@ const nodeIdentitySchema = v.object({
   grant: v.exactOptional(joinGrantSchema),
   /** Distinguishes a control-plane node from the removed nodes that had its name. See `peers/revocations.ts` in the datastore. */
   epoch: v.exactOptional(v.number()),
+  /** The number of the last finished migration of the data directory. A restore omits it, so that all run again. */
+  migrations: v.exactOptional(v.number()),
 });
 export type NodeIdentity = v.InferOutput<typeof nodeIdentitySchema>;
 

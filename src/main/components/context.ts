@@ -15,6 +15,7 @@ import type { Mesh } from "#network/wireguard/mesh.ts";
 import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import type { NodeBackups } from "#ops/backup/on-demand.ts";
 import type { AddressWatcher } from "#ops/setup/address-watcher.ts";
+import type { NodeMigrations } from "../data-migrations/migrate-node.ts";
 import type { NodeEtcdApi } from "./etcd-api.ts";
 
 export interface NodeContext {
@@ -25,6 +26,8 @@ export interface NodeContext {
   hostAddress: AddressWatcher;
   /** If enabled, stops pods when this node loses contact with the cluster, so that they can safely start elsewhere. */
   fencing: NodeFencing;
+  /** The migrations of the data directory. */
+  migrations: NodeMigrations;
   lifecycle: Lifecycle;
   logger: Logger;
 }
@@ -48,6 +51,8 @@ export interface ControlPlaneContext extends NodeContext {
 export interface ClusterServices {
   client: ApiClient;
   addons: AddonHost;
+  /** The migrations of the cluster. The stage "start" has run. */
+  migrations: { isFinished: boolean; finish(): Promise<void> };
   /** Undefined with an external datastore. */
   backups: NodeBackups | undefined;
   etcdApi: NodeEtcdApi;

@@ -2,6 +2,7 @@
  * Starts the components that run pods on workers and control-plane nodes: containerd, the kubelet ("agent" in
  * identifiers), the pod network with its Service proxy, and cluster DNS.
  */
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Lifecycle } from "#lib/async/lifecycle.ts";
 import { retryOnFullDisk } from "#lib/host/disk-space.ts";
@@ -147,6 +148,9 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   const containerd = lifecycle.add("containerd supervisor", await startContainerRuntime(paths, logger));
   lifecycle.add("containerd's standard paths", await applyContainerdLayout(containerd, paths, logger));
   await prepareImages(containerd, paths, logger);
+  await containerd
+    .withRestarts(() => options.migrations.run("containerd"))
+    .catch((error: unknown) => logger.warn("failed to migrate containerd's data", { error: String(error) }));
   const node: ComponentContext = { ...options, paths, cni, containerd, client, dnsServiceIP, metrics };
 
   // Components stop in reverse order of registration. The networking components start after the kubelet, because they
@@ -244,6 +248,7 @@ function startKubelet(
       return Object.values(readFolderRecord(paths.dataDir, "archives")).flat().includes(name);
     },
     onAnnotations: node.onAnnotations,
+    mayRollBack: () => existsSync(paths.previousRelease),
     clusterDns: [dnsServiceIP],
     cni: node.cni,
     async onSandbox(pod, sandboxId, ips) {

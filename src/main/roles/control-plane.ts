@@ -41,6 +41,7 @@ import { recordKnownMachines } from "../components/management.ts";
 import { createComponentClient } from "../components/metrics.ts";
 import { applyNewClusterDefaults } from "../components/new-cluster.ts";
 import { startReboots } from "../components/reboots.ts";
+import { migrateCluster } from "../data-migrations/migrate-cluster.ts";
 
 /** An add-on that hangs during startup must not block discovery. */
 const addonsTimeoutMs = 3000;
@@ -100,7 +101,18 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   // Only now may the node report Ready, because commands then rely on all of its routes.
   phase = { name: "running", services, apiAddress, rotation, renewCertificates };
   logger.info("node is serving", { node: identity.name, api: api.listener.address.port });
+  await finishMigrations(node, services);
   return api;
+}
+
+async function finishMigrations(node: ControlPlaneContext, services: ClusterServices): Promise<void> {
+  // With `apiOnly`, containerd has not run, so the node's migrations may be incomplete.
+  const lists = node.apiOnly ? [services.migrations] : [services.migrations, node.migrations];
+  if (lists.every(({ isFinished }) => isFinished)) return;
+  const finish = await import("../data-migrations/finish.ts");
+  finish.finishMigrations(node, lists, () =>
+    finish.findNodeBlocker(node.identity.name, services.client, node.replica),
+  );
 }
 
 /**
@@ -153,6 +165,7 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
     await cancelRestoredReboot(replica.backend);
   }
   await retryOnFullDisk("finish the restore", node, () => finishRestore(dataDir, backend, logger));
+  const migrations = await migrateCluster({ ...node, client, backend });
   if (!node.apiOnly) await applyNewClusterDefaults(client, identity);
   // The undo journal records object changes for `trivet undelete` and `trivet rollback`.
   const recorder = new Recorder({
@@ -177,7 +190,7 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const addons = lifecycle.add("add-ons", await startAddons(node, api, client));
   // Close the port before stopping the add-ons, or their resources would briefly return NotFound.
   lifecycle.add("API port", { close: api.drain });
-  return { client, addons, backups, etcdApi };
+  return { client, addons, migrations, backups, etcdApi };
 }
 
 function startApiAddress(node: ControlPlaneContext, api: NodeApi, renew: Renew): { notes(): string[] } {

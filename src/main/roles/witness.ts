@@ -22,7 +22,7 @@ import { exitAfterFailure, explainFailedOpen } from "../components/failed-datast
 import { composeStatus, replicaWarnings, serveWitnessStatus } from "#ops/status/compose-status.ts";
 
 export async function startWitness(
-  { dataDir, identity, lifecycle, logger }: NodeContext,
+  { dataDir, identity, migrations, lifecycle, logger }: NodeContext,
   mesh: Mesh | undefined,
 ): Promise<void> {
   const follower = new KeyFollower({ dataDir, identity, role: "witness", clock: systemClock, logger });
@@ -86,4 +86,9 @@ export async function startWitness(
   process.on(renewalSignal, () => follower.renewNow());
   if (identity.state === "creating") writeIdentity(dataDir, { ...identity, state: "ready" });
   logger.info("the witness is running", { node: identity.name });
+  if (migrations.isFinished) return;
+  const { finishMigrations } = await import("../data-migrations/finish.ts");
+  finishMigrations({ dataDir, lifecycle, logger }, [migrations], async () =>
+    replica.opened.node.status().ready ? undefined : "the witness has no leader",
+  );
 }

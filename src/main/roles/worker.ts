@@ -65,6 +65,9 @@ export async function startWorker(node: NodeContext, mesh: Mesh | undefined): Pr
   });
   lifecycle.add("API endpoint watch", { close: stopWatching });
   await startFolders(node);
+  if (node.migrations.isFinished) return;
+  const { finishMigrations, findServerBlocker } = await import("../data-migrations/finish.ts");
+  finishMigrations(node, [node.migrations], () => findServerBlocker(client));
 }
 
 /** The cluster replaces the pods of a removed node, so they must not continue here. */

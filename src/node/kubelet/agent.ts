@@ -183,6 +183,7 @@ class NodeAgent implements Agent {
         return { labels, taints: [...taints, ...taintsOf(settings.current)] };
       },
       providerId: () => settings.current.providerID,
+      mayRollBack: options.mayRollBack,
       leaseDurationSeconds: options.leaseDurationSeconds,
       leaseRenewMs: options.leaseRenewMs,
       statusIntervalMs: options.statusIntervalMs ?? 10_000,

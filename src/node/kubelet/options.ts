@@ -53,6 +53,8 @@ export interface AgentOptions extends PullOptions {
   clusterDns: readonly string[];
   /** Called with the annotations of each version of the Node. */
   onAnnotations?: ((annotations: Readonly<Record<string, string>>) => void) | undefined;
+  /** Whether the node can still roll back an upgrade. The Node reports it. */
+  mayRollBack?: (() => boolean) | undefined;
   onSandbox?: AgentContext["onSandbox"];
   cni?: AgentContext["cni"];
   /** Receives each result of the sandbox probe: why no pod can start, or undefined. */

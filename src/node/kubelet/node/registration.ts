@@ -5,6 +5,7 @@ import { ignoreStatusCodes, StatusError } from "#lib/base/errors.ts";
 import type { Logger, Random, Timer } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
+import { mayRollBackAnnotation } from "#kube/contracts/rollback.ts";
 import { capabilityAnnotation } from "#kube/contracts/node-capability.ts";
 import { isExtendedResource } from "#kube/kinds/core/resource-names.ts";
 import type { NodeStatus, Taint } from "#kube/kinds/types/core-v1.d.ts";
@@ -22,6 +23,7 @@ export interface RegistrationOptions extends LeaseOptions {
   initialLabelsAndTaints?: (() => { labels: Record<string, string>; taints: readonly Taint[] }) | undefined;
   /** Set only if the Node has no provider ID, because the field is immutable. */
   providerId?: () => string | undefined;
+  mayRollBack?: (() => boolean) | undefined;
   leaseRenewMs: number;
   statusIntervalMs: number;
   /** Receives Node updates, and takes over Lease renewal while a fencing promise is outstanding. */
@@ -183,7 +185,8 @@ export class Registration {
     }
     const before = this.#node.status;
     const status = await this.#options.status(before);
-    const text = JSON.stringify(withoutHeartbeats(status));
+    const rollback = this.#rollbackAnnotation();
+    const text = JSON.stringify([withoutHeartbeats(status), rollback]);
     const nowMs = clock.monotonicMs();
     const advertised = advertisedResourcesPatch(before, status);
     const isCurrent = text === this.#lastText && Object.keys(advertised).length === 0;
@@ -192,7 +195,7 @@ export class Registration {
       this.#lastConditions = conditionsText(status);
       const allocatable = { ...status.allocatable, ...advertised };
       const patch = {
-        metadata: { annotations },
+        metadata: { annotations: { ...annotations, [mayRollBackAnnotation]: null, ...rollback } },
         status: { ...status, allocatable, addresses: addressesPatch(before, status) },
       };
       this.#node = await client.patch(nodes, undefined, nodeName, "strategic", patch, {
@@ -240,7 +243,7 @@ export class Registration {
       metadata: {
         name: nodeName,
         labels: { ...initial?.labels, ...labels },
-        annotations,
+        annotations: { ...annotations, ...this.#rollbackAnnotation() },
       },
       // The not-ready taint prevents scheduling until the node controller has seen the node Ready.
       spec: { ...spec, taints: Array.from(taints.values(), ([first]) => first!) },
@@ -248,6 +251,10 @@ export class Registration {
     });
     this.#options.onStatus(undefined, status);
     return created;
+  }
+
+  #rollbackAnnotation(): Record<string, string> {
+    return this.#options.mayRollBack?.() === true ? { [mayRollBackAnnotation]: "true" } : {};
   }
 
   async #renew(): Promise<void> {
