@@ -2,7 +2,7 @@
 import { accessSync, constants, globSync, realpathSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Command, InvalidArgumentError } from "commander";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { needsGuests, testSets } from "./test-sets.ts";
 import type { SetName } from "./test-sets.ts";
 
@@ -118,7 +118,7 @@ function parseProcs(text: string): number {
 /** A bare number is in seconds. */
 function durationMs(text: string): number {
   try {
-    const ms = parseDuration(/^\d+$/.test(text) ? `${text}s` : text);
+    const ms = parseGoDurationMs(/^\d+$/.test(text) ? `${text}s` : text);
     if (ms >= 1_000 && ms <= maxDurationMs) return ms;
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;

@@ -1,5 +1,6 @@
 /** Fuzzes the small languages in API objects, query parameters and patches. */
 import * as v from "valibot";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { cloneJson } from "#lib/base/json.ts";
@@ -20,7 +21,7 @@ import { parseCidr, parseIp } from "./kinds/ip.ts";
 import { formatRequirements, parseLabelSelector } from "./kinds/label-selector.ts";
 import { addQuantities, formatQuantity, parseQuantity, quantityMilliValue } from "./kinds/quantity.ts";
 import { findSchema } from "./kinds/schemas.ts";
-import { normalizeTime, parseDuration } from "./kinds/time.ts";
+import { normalizeTime } from "./kinds/time.ts";
 import { parseFieldSet } from "./patch/apply/parse-field-set.ts";
 import { applyJsonPatch } from "./patch/json-patch.ts";
 import { applyMergePatch } from "./patch/merge-patch.ts";
@@ -69,7 +70,12 @@ fuzzParsers(200, {
       return [formatQuantity(addQuantities(quantity, parseQuantity("1n"))), quantityMilliValue(quantity)];
     },
   },
-  "a duration": { seeds: ["1h30m", "-1.5s", ".5µs"], maxBytes, errors: [RangeError], parse: parseDuration },
+  "a duration": {
+    seeds: ["1h30m", "-1.5s", ".5µs"],
+    maxBytes,
+    errors: [RangeError],
+    parse: parseGoDurationMs,
+  },
   "a time": {
     seeds: ["2024-02-29T03:04:05Z", "0001-01-01T00:00:00.123456+01:30"],
     maxBytes,

@@ -3,6 +3,7 @@
  * value is written using the field numbers of its message. Fields that the JSON omits are omitted too, and clients read
  * them as zero values.
  */
+import { tryGoDurationNs } from "#lib/base/duration.ts";
 import type { Int64 } from "#lib/base/exact-json.ts";
 import { rawJson } from "#kube/kinds/go/raw-json.ts";
 import { messageFields, schemaNameOfKind } from "#kube/kinds/protobuf.ts";
@@ -175,7 +176,7 @@ const customEncoders: Readonly<Record<string, (value: unknown) => Uint8Array>> =
     for (const each of value as string[]) writer.string(2, each);
     return writer.finish();
   },
-  Duration: (value) => new WireWriter().integer(1, nanosecondsOf(value as string)).finish(),
+  Duration: (value) => new WireWriter().integer(1, tryGoDurationNs(value as string) ?? 0).finish(),
   ExtraValue: encodeItems,
 };
 
@@ -198,21 +199,4 @@ function encodeTime(value: unknown): Uint8Array {
     .integer(1, Math.floor(ms / 1000))
     .integer(2, Number(fraction.padEnd(9, "0").slice(0, 9)))
     .finish();
-}
-
-const unitNanoseconds: Readonly<Record<string, number>> = {
-  h: 3.6e12,
-  m: 6e10,
-  s: 1e9,
-  ms: 1e6,
-  us: 1e3,
-  ns: 1,
-};
-
-/** Parses a Go duration such as "1h2m3.5s". */
-function nanosecondsOf(text: string): number {
-  let total = 0;
-  for (const [, number = "0", unit = "s"] of text.matchAll(/([\d.]+)(ms|us|ns|h|m|s)/g))
-    total += Number(number) * (unitNanoseconds[unit] ?? 0);
-  return text.startsWith("-") ? -total : total;
 }

@@ -3,7 +3,7 @@
  * Long-running requests have no timeout.
  */
 import type { Clock } from "#lib/base/ports.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import type { RequestInfo } from "#apiserver/auth/request-info.ts";
 import { badRequest, requestTimedOut } from "#lib/base/status.ts";
 import { errorMessage } from "#lib/base/errors.ts";
@@ -22,7 +22,7 @@ export function requestedTimeoutMs(info: RequestInfo, query: URLSearchParams): n
   const text = query.get("timeout") ?? "";
   if (text === "" || isLongRunning(info)) return undefined;
   try {
-    const ms = parseDuration(text);
+    const ms = parseGoDurationMs(text);
     return ms > 0 && ms < maxRequestTimeoutMs ? ms : undefined;
   } catch (error) {
     throw badRequest(`invalid timeout specified in the request URL - ${errorMessage(error)}`);

@@ -20,6 +20,7 @@
  */
 import { createHash, createHmac } from "node:crypto";
 import { parse, parseAllDocuments, stringify } from "yaml";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { StatusReason } from "#lib/base/errors.ts";
 import { applyMergePatch } from "#kube/patch/merge-patch.ts";
@@ -92,7 +93,7 @@ class Scenario {
         this.#markReady(kindOf(first), second);
         return [];
       case "after":
-        this.#world.nowMs += parseDurationMs(first);
+        this.#world.nowMs += parseGoDurationMs(first);
         return [];
       case "reject":
         this.#rejectNext(first, second, words.slice(2).join(" "));
@@ -263,11 +264,4 @@ export function kindOf(name: string): KnownKind {
   const found = findKind(name);
   if (found === undefined) throw new Error(`unknown kind ${name}`);
   return found;
-}
-
-function parseDurationMs(text: string): number {
-  const units: Record<string, number> = { s: 1000, m: 60_000, h: 3600_000 };
-  const unit = units[text.at(-1) ?? ""];
-  if (unit === undefined) throw new Error(`invalid duration: ${text}`);
-  return Number(text.slice(0, -1)) * unit;
 }

@@ -4,7 +4,7 @@
  * requests, which receive an error response.
  */
 import { equalJson } from "#lib/base/json.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { sumOf } from "./budgets.ts";
 import { translateFilter, hasUnknownFilter } from "./filters.ts";
 import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } from "./gateway-api.ts";
@@ -206,5 +206,5 @@ function sessionOf(spec: SessionPersistence, defaultName: () => string): Session
 }
 
 function millisecondsOf(duration: string | undefined): number {
-  return duration === undefined ? 0 : parseDuration(duration);
+  return duration === undefined ? 0 : parseGoDurationMs(duration);
 }

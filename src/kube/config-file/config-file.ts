@@ -3,15 +3,13 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { FieldError } from "#kube/kinds/field-error.ts";
 import { notSupported, required } from "#kube/kinds/field-error.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs, tryGoDurationNs } from "#lib/base/duration.ts";
 import type { ConfigFile } from "./input-file.ts";
 import { ConfigFileError } from "./input-file.ts";
 import type { YamlText } from "./yaml-text.ts";
 import { readYaml } from "./yaml-text.ts";
 import { array, dictionary, readAt, record, scalar, parseYamlBoolean } from "./shapes.ts";
 import type { Shape } from "./shapes.ts";
-
-const goDuration = /^[-+]?(0|((\d+(\.\d*)?|\.\d+)(ns|us|µs|ms|s|m|h))+)$/;
 
 const text = scalar("a string", { type: "string" }, (input) => input);
 
@@ -24,7 +22,7 @@ const goShapes = {
   ),
   /** Decoded to milliseconds. */
   duration: scalar("a duration such as 30s or 5m", text.schema, (input) =>
-    goDuration.test(input) ? parseDuration(input) : undefined,
+    tryGoDurationNs(input) === undefined ? undefined : parseGoDurationMs(input),
   ),
   map: dictionary(text),
   any: { schema: {}, read: (raw: unknown) => raw },

@@ -1,4 +1,5 @@
 /** Validates the `format` keyword of CRD schemas: the subset of go-openapi/strfmt that Kubernetes supports. */
+import { tryGoDurationNs } from "#lib/base/duration.ts";
 import type { Int64 } from "#lib/base/exact-json.ts";
 import { requestUrlProblem } from "#kube/kinds/go/go-url.ts";
 import { parseCidr, parseIp } from "#kube/kinds/ip.ts";
@@ -103,7 +104,7 @@ function isMailAddress(value: string): boolean {
 function isDuration(value: string): boolean {
   const unit = /^(([nuµm]?s|m|hr?|d|wk?)$|nano|micro|milli|sec|min|hour|day|week)/i;
   return (
-    /^[+-]?(0|((\d+(\.\d*)?|\.\d+)([nuµμm]?s|m|h))+)$/.test(value) ||
+    tryGoDurationNs(value) !== undefined ||
     value.matchAll(/\d\s*([a-zµ]+)/gi).some(([, word = ""]) => unit.test(word))
   );
 }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { normalizeTime, parseDuration } from "./time.ts";
+import { normalizeTime } from "./time.ts";
 
 test("keeps a canonical time, and rejects an out-of-range month, day or hour", () => {
   for (const text of ["2024-02-29T23:59:59Z", "2024-01-31T00:00:00Z", "2024-04-30T12:00:00Z"])
@@ -35,17 +35,4 @@ test("reports invalid times with Go's messages", () => {
   };
   for (const [text, error] of Object.entries(expectedErrors))
     assert.deepEqual(normalizeTime(text, "date-time"), { error: `parsing time "${text}": ${error}` });
-});
-
-test("parses durations as Go does", () => {
-  const durations = { "1h30m": 5_400_000, "-1.5s": -1500, ".5ms": 0.5, "0": 0, "2m": 120_000 };
-  for (const [text, ms] of Object.entries(durations)) assert.equal(parseDuration(text), ms, text);
-  const expectedErrors = {
-    "": 'time: invalid duration ""',
-    invalid: 'time: invalid duration "invalid"',
-    "5": 'time: missing unit in duration "5"',
-    "1h5y": 'time: unknown unit "y" in duration "1h5y"',
-  };
-  for (const [text, message] of Object.entries(expectedErrors))
-    assert.throws(() => parseDuration(text), { name: "RangeError", message });
 });

@@ -98,36 +98,6 @@ export function parseTimeMs(text: string | null | undefined): number | undefined
   return Number.isNaN(ms) ? undefined : ms;
 }
 
-const unitMs: Readonly<Record<string, number>> = {
-  ns: 1e-6,
-  us: 1e-3,
-  µs: 1e-3,
-  μs: 1e-3,
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-};
-
-/** Parses a Go duration ("1h30m", "-1.5s") into milliseconds. Throws a RangeError with Go's message. */
-export function parseDuration(text: string): number {
-  const quoted = JSON.stringify(text);
-  const unsigned = text.replace(/^[+-]/, "");
-  if (unsigned === "0") return 0;
-  let total = 0;
-  let rest = unsigned;
-  do {
-    const [part = "", digits = "", unit = ""] = /^(\d+\.?\d*|\.\d+)([^\d.]*)/.exec(rest) ?? [];
-    if (part === "") throw new RangeError(`time: invalid duration ${quoted}`);
-    if (unit === "") throw new RangeError(`time: missing unit in duration ${quoted}`);
-    if (!Object.hasOwn(unitMs, unit))
-      throw new RangeError(`time: unknown unit ${JSON.stringify(unit)} in duration ${quoted}`);
-    total += Number(digits) * (unitMs[unit] ?? 0);
-    rest = rest.slice(part.length);
-  } while (rest !== "");
-  return text.startsWith("-") ? -total : total;
-}
-
 /** Formats a duration like upstream's HumanDuration: "5m", "3d4h", "2y30d". */
 export function formatDuration(ms: number): string {
   const seconds = Math.trunc(ms / 1000);

@@ -4,7 +4,7 @@ import { validateTaints } from "#kube/kinds/core/node.ts";
 import type { FieldError } from "#kube/kinds/field-error.ts";
 import { forbidden, invalid, notSupported, required } from "#kube/kinds/field-error.ts";
 import { quantityValue, tryParseQuantity } from "#kube/kinds/quantity.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { parseCpuList } from "./cpu-list.ts";
 import type { AgentSettings, SettingsOverrides } from "./settings.ts";
@@ -127,7 +127,7 @@ function* evictionErrors(settings: AgentSettings): Iterable<FieldError> {
   for (const field of ["evictionHard", "evictionSoft", "evictionMinimumReclaim"] as const)
     yield* entryErrors(field, settings[field], parseThreshold, known);
   const validatePeriod = (text: string) => {
-    if (parseDuration(text) < 0) throw new RangeError("must not be negative");
+    if (parseGoDurationMs(text) < 0) throw new RangeError("must not be negative");
   };
   yield* entryErrors("evictionSoftGracePeriod", settings.evictionSoftGracePeriod, validatePeriod, known);
   for (const signal of Object.keys(settings.evictionSoft))

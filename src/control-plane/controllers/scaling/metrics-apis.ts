@@ -9,7 +9,7 @@ import { formatRequirements, requirementsOf } from "#kube/kinds/label-selector.t
 import { pathSegmentErrors } from "#kube/kinds/names.ts";
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { quantityMilliValue } from "#kube/kinds/quantity.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import type { CrossVersionObjectReference, MetricIdentifier } from "#kube/kinds/types/autoscaling-v2.d.ts";
 import { discover, ignoreNotFound, list } from "../controller.ts";
 import type { Plan } from "../controller.ts";
@@ -63,7 +63,7 @@ export function* resourceSamples(
     if (usage.length === 0 || !usage.every((each) => each !== undefined)) continue;
     const sample: Sample = { value: sum(usage.map(quantityMilliValue)) };
     if (resource === "cpu")
-      sample.sinceMs = (Date.parse(timestamp ?? "") || 0) - parseDuration(window ?? "0");
+      sample.sinceMs = (Date.parse(timestamp ?? "") || 0) - parseGoDurationMs(window ?? "0");
     samples.set(metadata.name ?? "", sample);
   }
   return samples;

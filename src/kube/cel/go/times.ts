@@ -2,42 +2,30 @@
  * Parses and formats timestamps and durations with nanosecond precision, in the formats of Go's time package and of CRD
  * schemas.
  */
+import { tryGoDurationNs } from "#lib/base/duration.ts";
 import { normalizeTime } from "#kube/kinds/time.ts";
-import { Duration, Timestamp, earliestNs, fitsInt, secondNs } from "../language/values.ts";
-import { parseInteger } from "./strconv.ts";
+import { Duration, Timestamp, earliestNs, secondNs } from "../language/values.ts";
 
 export const millisecondNs = 1_000_000n;
 export const minuteNs = 60n * secondNs;
 export const hourNs = 60n * minuteNs;
 
-/** Each unit with its Go suffixes, and a pattern for the suffixes that only schemas accept. */
-const units: readonly [ns: bigint, go: readonly string[], others: RegExp][] = [
-  [1n, ["ns"], /^nano/],
-  [1_000n, ["us", "µs", "μs"], /^micro/],
-  [millisecondNs, ["ms"], /^milli/],
-  [secondNs, ["s"], /^sec/],
-  [minuteNs, ["m"], /^min/],
-  [hourNs, ["h"], /^hr$|^hour/],
-  [24n * hourNs, [], /^d$|^day/],
-  [168n * hourNs, [], /^wk?$|^week/],
+/** The units that a schema's `format: duration` accepts. */
+const schemaUnits: readonly [ns: bigint, names: RegExp][] = [
+  [1n, /^ns$|^nano/],
+  [1_000n, /^[uµ]s$|^micro/],
+  [millisecondNs, /^ms$|^milli/],
+  [secondNs, /^s$|^sec/],
+  [minuteNs, /^m$|^min/],
+  [hourNs, /^hr?$|^hour/],
+  [24n * hourNs, /^d$|^day/],
+  [168n * hourNs, /^wk?$|^week/],
 ];
 
 /** Parses a Go duration such as "1h30m" or "-1.5s". */
 export function parseDuration(text: string): Duration | undefined {
-  const magnitude = text.replace(/^[+-]/, "");
-  if (magnitude === "0") return new Duration(0n);
-  let [ns, read] = [0n, 0];
-  for (const [part, digits = "", fraction = "", name = ""] of magnitude.matchAll(
-    /(\d*)(?:\.(\d*))?([^\d.]+)/gy,
-  )) {
-    const unit = units.find(([, names]) => names.includes(name))?.[0];
-    const whole = parseInteger(`0${digits}`);
-    if (unit === undefined || whole === undefined || digits + fraction === "") return undefined;
-    ns += whole * unit + (BigInt(fraction.slice(0, 18).padEnd(18, "0")) * unit) / 10n ** 18n;
-    read += part.length;
-  }
-  if (text.startsWith("-")) ns = -ns;
-  return read > 0 && read === magnitude.length && fitsInt(ns) ? new Duration(ns) : undefined;
+  const ns = tryGoDurationNs(text);
+  return ns === undefined ? undefined : new Duration(ns);
 }
 
 /** Parses a value with `format: duration`, which also allows "1w" and "3 days". */
@@ -46,7 +34,7 @@ export function parseSchemaDuration(text: string): Duration | undefined {
   if (plain !== undefined) return plain;
   let ns: bigint | undefined;
   for (const [, digits = "", name = ""] of text.toLowerCase().matchAll(/(?<!\d)(\d{1,19})\s*([a-zµ]+)/g)) {
-    const unit = units.find(([, names, schemaNames]) => names.includes(name) || schemaNames.test(name))?.[0];
+    const unit = schemaUnits.find(([, names]) => names.test(name))?.[0];
     if (unit !== undefined) ns = (ns ?? 0n) + BigInt(digits) * unit;
   }
   return ns === undefined ? undefined : new Duration(BigInt.asIntN(64, ns));

@@ -3,7 +3,7 @@
  * "@daily".
  */
 import { errorMessage } from "#lib/base/errors.ts";
-import { parseDuration } from "../time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 
 interface Field {
   name: string;
@@ -161,7 +161,7 @@ function parseValue(text: string, field: Field): number {
 /** Parses the interval of "@every", rounded down to whole seconds with a minimum of one second. */
 function durationMs(text: string, descriptor: string): number {
   try {
-    return Math.max(1000, Math.floor(parseDuration(text) / 1000) * 1000);
+    return Math.max(1000, Math.floor(parseGoDurationMs(text) / 1000) * 1000);
   } catch (error) {
     throw new RangeError(`failed to parse duration ${descriptor}: ${errorMessage(error)}`, { cause: error });
   }

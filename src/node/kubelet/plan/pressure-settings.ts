@@ -5,7 +5,7 @@
 import type { AgentSettings } from "#node/config/settings.ts";
 import { parsePercent, parseThreshold, signals } from "#node/config/thresholds.ts";
 import type { Signal, Threshold } from "#node/config/thresholds.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 
 /** An eviction threshold. The node is under pressure if less than `threshold` is available. */
@@ -103,14 +103,14 @@ function rulesOf(settings: AgentSettings, defaults: Thresholds, annotated: Thres
       const isDefault = threshold === defaults[source];
       return threshold ? [{ signal, threshold, minimumReclaim, graceMs, isDefault }] : [];
     };
-    const graceMs = parseDuration(settings.evictionSoftGracePeriod[signal] ?? "0");
+    const graceMs = parseGoDurationMs(settings.evictionSoftGracePeriod[signal] ?? "0");
     return [...rule(hard[source], 0), ...rule(soft[signal], graceMs)];
   });
 }
 
 function parseAge(text: string): number {
   if (text.startsWith("-")) throw new RangeError(`${JSON.stringify(text)} is negative`);
-  return parseDuration(text);
+  return parseGoDurationMs(text);
 }
 
 function thresholdsOf(texts: Readonly<Record<string, string>> = {}): Thresholds {

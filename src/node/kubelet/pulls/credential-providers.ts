@@ -4,7 +4,7 @@ import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import * as v from "valibot";
 import { isObject } from "#lib/base/json.ts";
-import { parseDuration } from "#kube/kinds/time.ts";
+import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { serviceAccounts } from "#kube/kinds/resources.ts";
 import { execute } from "#lib/host/subprocess.ts";
 import { errorMessage } from "#lib/base/errors.ts";
@@ -134,7 +134,7 @@ export class CredentialProviders {
     const token = requester.request.serviceAccountToken;
     if (token && tokenAttributes?.cacheType !== "Token" && JSON.stringify(auth ?? {}).includes(token))
       throw new Error("the plugin returned a pod's token as the password, which requires cacheType Token");
-    const ttlMs = typeof duration === "string" ? parseDuration(duration) : defaultCacheDuration;
+    const ttlMs = typeof duration === "string" ? parseGoDurationMs(duration) : defaultCacheDuration;
     if (ttlMs > 0 && this.#cache.size < maxCacheEntries)
       this.#cache.set(keys[type]!, { auth, expiresAtMs: this.#context.clock.monotonicMs() + ttlMs });
     return auth;
