@@ -2,9 +2,7 @@
  * Lets `trivet lab` commands run at the same time, with the result that they would have one after the other. A command
  * takes the locks that it needs in the order of this file, and reads the state that they protect only afterwards.
  */
-import { constants, existsSync, mkdirSync, statSync } from "node:fs";
-import { open } from "node:fs/promises";
-import type { FileHandle } from "node:fs/promises";
+import { existsSync, mkdirSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { hasCode } from "#lib/base/errors.ts";
 import { flock } from "#lib/host/flock.ts";
@@ -25,7 +23,7 @@ export function lockPause(dir: string): Promise<AsyncDisposable> {
 export async function lockLab(dir: string, mode: LockMode): Promise<AsyncDisposable> {
   for (;;) {
     if (mode === "exclusive") mkdirSync(dir, { recursive: true, mode: 0o755 });
-    const lock = await lockPath(dir, constants.O_DIRECTORY, mode).catch((error: unknown) => {
+    const lock = await flock(dir, { mode, isDirectory: true }).catch((error: unknown) => {
       throw hasCode(error, "ENOENT") ? removedLabError(dir) : error;
     });
     // The previous holder may have removed the directory.
@@ -39,7 +37,7 @@ export async function lockLab(dir: string, mode: LockMode): Promise<AsyncDisposa
  * exists, so that it needs no file.
  */
 export function lockMachine(): Promise<AsyncDisposable> {
-  return lockPath(dirname(namedLabsDir), constants.O_DIRECTORY, "exclusive");
+  return flock(dirname(namedLabsDir), { isDirectory: true });
 }
 
 /** Protects a host's processes, port and disk, and its entry in the state. Different hosts can fail simultaneously. */
@@ -56,16 +54,5 @@ function lockName(dir: string, name: string): Promise<AsyncDisposable> {
   // The user's own files may have kept the directory of a removed lab. Leave nothing new in it.
   if (!existsSync(join(dir, stateName))) throw removedLabError(dir);
   mkdirSync(join(dir, locksName), { recursive: true });
-  return lockPath(join(dir, locksName, name), constants.O_CREAT, "exclusive");
-}
-
-async function lockPath(path: string, flags: number, mode: LockMode): Promise<FileHandle> {
-  const file = await open(path, flags, 0o600);
-  try {
-    if (await flock(file, mode)) return file;
-    throw new Error(`failed to lock ${path}: its file system must support flock(2)`);
-  } catch (error) {
-    await file.close();
-    throw error;
-  }
+  return flock(join(dir, locksName, name));
 }

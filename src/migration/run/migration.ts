@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import type { Placement } from "#storage/local/plan/calls.ts";
 import { parsePlacement } from "#storage/local/plan/placement.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
-import { requireFreePidLock, withPidLock } from "#lib/host/pid-lock.ts";
+import { acquireProcessLock, requireFreeProcessLock } from "#lib/host/process-lock.ts";
 import type { ApiClient, Client } from "#kube/client/types.ts";
 import { namespaces } from "#kube/kinds/resources.ts";
 import { clusterStorage, offlineStorage } from "#migration/data/storage.ts";
@@ -116,10 +116,13 @@ export async function withMigrationLock<T>(
   work: () => Promise<T>,
   { dryRun = false } = {},
 ): Promise<T> {
-  const lock = { directory: dataDir, name: "migrate", holder: '"trivet migrate"' };
-  if (!dryRun) return withPidLock(lock, () => withDataDirectory(dataDir, work));
-  requireFreePidLock(lock);
-  return work();
+  const lock = { directory: dataDir, name: "migrate", conflict: 'another "trivet migrate" is running' };
+  if (dryRun) {
+    requireFreeProcessLock(lock);
+    return work();
+  }
+  using _ = await acquireProcessLock(lock);
+  return await withDataDirectory(dataDir, work);
 }
 
 export function planInputsOf({ state }: Migration): Omit<PlanInputs, "source"> {

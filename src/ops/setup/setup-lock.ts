@@ -1,6 +1,6 @@
 /** Allows one `up` or `join` at a time per data directory. */
 import { withDataDirectory } from "#ops/reset/data-directory.ts";
-import { requireFreePidLock, withPidLock } from "#lib/host/pid-lock.ts";
+import { acquireProcessLock, requireFreeProcessLock } from "#lib/host/process-lock.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { isOnReadOnlyMount } from "#lib/host/paths.ts";
 
@@ -15,8 +15,15 @@ export async function withSetupLock<T>(
       "badDataDir",
       `${dataDir} is on a read-only file system: mount a writable one there, or choose another --data-dir`,
     );
-  const lock = { directory: dataDir, name: "setup", holder: '"trivet up" or "trivet join"' };
-  if (!dryRun) return withPidLock(lock, () => withDataDirectory(dataDir, work));
-  requireFreePidLock(lock);
-  return work();
+  const lock = {
+    directory: dataDir,
+    name: "setup",
+    conflict: 'another "trivet up" or "trivet join" is running',
+  };
+  if (dryRun) {
+    requireFreeProcessLock(lock);
+    return work();
+  }
+  using _ = await acquireProcessLock(lock);
+  return await withDataDirectory(dataDir, work);
 }

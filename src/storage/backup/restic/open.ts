@@ -3,6 +3,7 @@ import { statfsSync, statSync } from "node:fs";
 import { mkdtempDisposable, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { flock } from "#lib/host/flock.ts";
 import { hostEnvironment } from "#lib/http/host-environment.ts";
 import { openStorage } from "#ops/backup/destination.ts";
 import { withPinnedDirectory } from "#ops/backup/pinned-directory.ts";
@@ -10,7 +11,6 @@ import type { Bucket, Destination } from "#ops/backup/policy.ts";
 import { destinationLocation } from "#ops/backup/policy.ts";
 import { nodeReservedBytes } from "#storage/local/plan/placement.ts";
 import { ensureRestic } from "./binary.ts";
-import { withFileLock } from "./file-lock.ts";
 import { Repository } from "./repository.ts";
 import type { ResticCommand } from "./repository.ts";
 
@@ -48,16 +48,15 @@ export async function withRepository<T>(
   }
 
   if (folder.type === "directory")
-    return withPinnedDirectory(location, { create: mode === "write" }, (cwd) => {
+    return withPinnedDirectory(location, { create: mode === "write" }, async (cwd) => {
       const target = {
         cwd,
         flags: ["--repo=."],
         env: {},
         checkSpace: () => requireNodeReserve(cwd, dataDir),
       };
-      return mode === "read"
-        ? open(target)
-        : withFileLock(join(cwd, "trivet.lock"), signal, () => open(target));
+      await using _ = mode === "read" ? undefined : await flock(join(cwd, "trivet.lock"), { signal });
+      return await open(target);
     });
   const { flags, env } = bucketOptions(folder, location);
   if (folder.ca === undefined) return open({ flags, env });
