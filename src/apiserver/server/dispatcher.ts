@@ -30,6 +30,7 @@ import type { Router } from "./routing/router.ts";
 import { encodeResponse, textResponse, wantsCompactResponse } from "#apiserver/codec/encode.ts";
 import { StreamedList } from "#apiserver/codec/list-body.ts";
 import { negotiateForError } from "#apiserver/codec/negotiate.ts";
+import { refuseOldWorker } from "./old-workers.ts";
 import { warningHeaders } from "#apiserver/codec/warnings.ts";
 
 export interface DispatcherOptions {
@@ -125,6 +126,7 @@ export class Dispatcher {
   ): Promise<ApiResponse> {
     const { http } = incoming;
     const { router, flowControl, whenStarted } = this.#options;
+    refuseOldWorker(http);
     const declared = router.findDeclared(incoming);
     if (declared !== undefined && declared.access !== "rbac")
       return serveDeclared(declared, { ...http, user: await this.#authenticate(incoming, peer, true) });

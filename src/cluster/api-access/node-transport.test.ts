@@ -1,4 +1,7 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createSecureServer } from "node:http2";
+import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { agentCertificateOf } from "#cluster/pki/agent-certificates.ts";
@@ -35,4 +38,28 @@ test("a node notices that its CA was retired, and reconnects with its new certif
   await transport.reconnect();
   await list();
   assert.equal(rejections, 1);
+});
+
+test("a node sends only a version query to an API server that is too old, and uses one of the previous release", async (t) => {
+  const authority = await createAuthority("ca", 1);
+  const { certificate: cert, key } = await issueCertificate(
+    authority,
+    agentCertificateOf("n1", ["kubernetes"]),
+  );
+  let gitVersion = "v1.36.3+trivet.0.4.0";
+  const paths: string[] = [];
+  const server = createSecureServer({ cert, key }, ({ url }, response) => {
+    paths.push(url);
+    response.end(JSON.stringify({ gitVersion }));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const endpoints = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const transport = nodeTransport({ endpoints }, () => ({ ca: authority.certificate, cert, key }));
+  t.after(() => transport.close().then(() => server.close()));
+  const client = createClient({ userAgent: "test", transport: transport.handler });
+  await assert.rejects(client.getPath("/api"), /runs Trivet 0.4.0, .* upgrade all nodes to 0.5.0 first/);
+  assert.deepEqual(new Set(paths), new Set(["/version"]));
+  gitVersion = "v1.37.0+trivet.0.5.0";
+  await client.getPath("/api");
+  assert.equal(paths.at(-1), "/api");
 });

@@ -1,6 +1,7 @@
 /** Connects a node to the API servers of other nodes, using the kubelet's client certificate. */
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import type { HttpsTransport, HttpsTransportOptions } from "#kube/client/https-transport.ts";
+import { refuseOldServer } from "#kube/client/server-release.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
 import type { TlsCredentials } from "#lib/tls/credentials.ts";
 
@@ -13,6 +14,7 @@ export function nodeTransport(
     ...options,
     // Every node may read this object, and only a server that can reach a quorum returns it.
     probePath: "/api/v1/namespaces/default/services/kubernetes",
+    admit: (server, signal) => refuseOldServer("the API server", server, signal),
     credentials,
     serverName: "kubernetes",
   });

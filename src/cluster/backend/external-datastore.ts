@@ -10,6 +10,9 @@ import { joinHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { DatastoreSettings, NodeIdentity } from "#cluster/state/identity.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
+import { clusterTls } from "#cluster/pki/renewal.ts";
+import { httpsTransport } from "#kube/client/https-transport.ts";
+import { refuseOldServer } from "#kube/client/server-release.ts";
 import { EtcdBackend } from "#datastore/etcd/client-backend.ts";
 import type { EtcdHealth } from "#datastore/etcd/client-health.ts";
 import { failuresToQuorumLoss } from "#datastore/etcd/client-health.ts";
@@ -52,10 +55,15 @@ export async function openExternalDatastore(
       `${summary}: the datastore is external (${endpoints.join(", ")}), so use etcd's own tools`,
     );
   };
-  let lastStatus = await backend.status().catch(async (error: unknown) => {
+  let lastStatus: BackendStatus;
+  try {
+    lastStatus = await backend.status();
+    const others = lastStatus.members.filter(({ id, online }) => online && id !== memberId);
+    await Promise.all(others.map((member) => refuseOldMember(member, pki)));
+  } catch (error) {
     await backend.close();
     throw error;
-  });
+  }
   const status = async (): Promise<ReplicaStatus> => {
     const { health } = backend;
     let problem = describeQuorumLoss(health);
@@ -101,6 +109,19 @@ export async function openExternalDatastore(
     recover: unsupported("cannot recover the cluster"),
     kill: () => backend.close(),
   };
+}
+
+/** These nodes share nothing but etcd, so their API servers stand in for a handshake. */
+async function refuseOldMember(
+  { name, apiAddress }: { name: string; apiAddress: string },
+  pki: NodePki,
+): Promise<void> {
+  const transport = httpsTransport({
+    endpoints: [apiAddress],
+    credentials: () => clusterTls(pki, "agent"),
+    serverName: "kubernetes",
+  });
+  await refuseOldServer(name, transport.handler).finally(() => transport.close());
 }
 
 function statusOf(

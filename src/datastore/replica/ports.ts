@@ -60,6 +60,8 @@ export interface PeerTransport {
   setPeers(peers: Peer[]): void;
   /** Whether the outgoing connection for Raft messages is established. */
   isConnected(to: NodeId): boolean;
+  /** Whether the peer is refused because its release is too old. */
+  isTooOld?(peer: NodeId): boolean;
   /** Returns false if the peer is unknown or its send queue is full. "bulk" frames never delay "raft" frames. */
   send(to: NodeId, channel: "raft" | "bulk", frame: Uint8Array): boolean;
 }

@@ -188,7 +188,15 @@ export class ReplicaNode {
 
   status(): ReplicaStatus {
     const corruption = this.#options.corruption ?? this.#corruptionHandler.problem;
-    return { ...this.view.status(), ...(corruption !== undefined && { corruption }) };
+    const status = this.view.status();
+    const tooOld = status.members
+      .filter(({ id }) => this.#options.ports.transport.isTooOld?.(parseMemberId(id)))
+      .map(({ name }) => name);
+    return {
+      ...status,
+      ...(corruption !== undefined && { corruption }),
+      ...(tooOld.length > 0 && { tooOld }),
+    };
   }
 
   /** Calls back on the next tick and on every change except revisions and lag. See `ReplicaHandle.onStatus`. */

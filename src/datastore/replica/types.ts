@@ -109,6 +109,8 @@ export interface ReplicaStatus {
   trouble: string | undefined;
   /** What is corrupt in this member's copy. It stays set until the copy is replaced. */
   corruption?: string | undefined;
+  /** The names of the members that this node refuses because their release is too old. */
+  tooOld?: string[];
   /** The health of the external etcd, if the cluster uses one. */
   external?: { endpoints: string[]; members: number; alive: number; led: boolean; failures: string[] };
 }

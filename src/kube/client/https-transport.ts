@@ -33,6 +33,8 @@ export interface HttpsTransportOptions extends SessionOptions {
    * datastore.
    */
   probePath?: string;
+  /** Examines the server of each new connection. If this rejects, the endpoint counts as unreachable. */
+  admit?: (server: HttpHandler, signal: AbortSignal) => Promise<void>;
 }
 
 export interface HttpsTransport {
@@ -132,7 +134,7 @@ class EndpointPool {
     try {
       this.#session = await firstToSucceed(endpoints, {
         headStartMs,
-        attempt: async (endpoint, signal) => connect(endpoint, this.#options, signal),
+        attempt: (endpoint, signal) => this.#connect(endpoint, signal),
         discard: (session) => session.destroy(),
       });
       return this.#session;
@@ -141,6 +143,17 @@ class EndpointPool {
         (each, index) => `${endpoints[index]}: ${errorMessage(each)}`,
       );
       throw new NotSentError(`failed to connect to any API server: ${failures.join("; ")}`);
+    }
+  }
+
+  async #connect(endpoint: string, signal: AbortSignal): Promise<Session> {
+    const session = await connect(endpoint, this.#options, signal);
+    try {
+      await this.#options.admit?.(async (request) => session.request(request, this.#token()), signal);
+      return session;
+    } catch (error) {
+      session.destroy();
+      throw error;
     }
   }
 
@@ -172,8 +185,7 @@ class EndpointPool {
     };
     const attempt = async (endpoint: string, raceSignal: AbortSignal): Promise<Session> => {
       const signal = AbortSignal.any([raceSignal, AbortSignal.timeout(probeTimeoutMs)]);
-      const session =
-        endpoint === current.endpoint ? current : await connect(endpoint, this.#options, signal);
+      const session = endpoint === current.endpoint ? current : await this.#connect(endpoint, signal);
       if (await this.#isHealthy(session, signal)) return session;
       discard(session);
       throw new Error(`${endpoint} failed the health probe`);

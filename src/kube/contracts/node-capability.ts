@@ -8,9 +8,14 @@ import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 /** The kubelet writes it together with its status, so it changes at the same time as `kubeletVersion`. */
 export const capabilityAnnotation = "trivet.dev/capability";
 
+/** Returns undefined if the kubelet is not Trivet's. */
+export function capabilityOfNode(node: Node): number | undefined {
+  const release = parseKubeletVersion(node.status?.nodeInfo?.kubeletVersion);
+  const advertised = Number(node.metadata.annotations?.[capabilityAnnotation]) || undefined;
+  return release && capabilityOfRelease(release.version, advertised);
+}
+
 /** Reports whether the node runs a Trivet that is too old for the feature. It is false for an upstream kubelet. */
 export function nodePredates(node: Node | undefined, feature: Feature): boolean {
-  const release = parseKubeletVersion(node?.status?.nodeInfo?.kubeletVersion);
-  const advertised = Number(node?.metadata.annotations?.[capabilityAnnotation]) || undefined;
-  return release !== undefined && capabilityOfRelease(release.version, advertised) < capabilities[feature];
+  return ((node && capabilityOfNode(node)) ?? Infinity) < capabilities[feature];
 }

@@ -4,7 +4,10 @@
  * `old-releases.ts` derives it from a version.
  */
 
-export const ownCapability = 5;
+export const ownCapability = 6;
+
+/** The number of the previous release. A node refuses a peer with a lower one. */
+export const minimumCapability = 5;
 
 /**
  * What each number added. A change has an entry if code decides on it in advance. The comments list the other changes,

@@ -1,10 +1,13 @@
 /** Derives the capability number of a release from its version. No other code compares a version with a known release. */
-import { capabilities, ownCapability } from "./capability.ts";
+import { capabilities, minimumCapability, ownCapability } from "./capability.ts";
 import type { Feature } from "./capability.ts";
 import { version as ownVersion } from "./version.ts";
 
 /** Its PID files have no version. */
 export const firstRelease = "0.1.0";
+
+/** The oldest release that supports a rolling upgrade to this one. */
+export const previousRelease = { version: "0.5.0", commit: "4b861050" };
 
 /** Add each release here once the next one is in development. Patch releases and pre-releases share its number. */
 export const oldReleases: readonly { version: string; capability: number }[] = [
@@ -21,6 +24,20 @@ export const oldReleases: readonly { version: string; capability: number }[] = [
  */
 export function capabilityOfRelease(version: string, advertised: number = ownCapability): number {
   return oldReleases.find((each) => seriesOf(each.version) === seriesOf(version))?.capability ?? advertised;
+}
+
+/** Whether a node of this release must not run in one cluster with this node. */
+export function isTooOld(version: string): boolean {
+  return capabilityOfRelease(version) < minimumCapability;
+}
+
+/** Says why a node is refused, and what to run. Without `version`, the node has not revealed its release. */
+export function explainTooOld(node: string, version = `older than ${previousRelease.version}`): string {
+  return (
+    `${node} runs Trivet ${version}, which cannot work with ${ownVersion}: upgrade all nodes to ${previousRelease.version} first ` +
+    `(where a clone is already ahead, run "git checkout ${previousRelease.commit} && trivet restart"), or install ${ownVersion} ` +
+    'and run "trivet stop" on all nodes, and then "trivet upgrade && trivet start" on each'
+  );
 }
 
 /** For a release that is known only by its version, such as the target of an upgrade or a rollback. */

@@ -1,6 +1,7 @@
 /** Builds the status that `trivet status` shows, from the node's replica of the Raft datastore and its Node object. */
 import { once } from "node:events";
 import { rmSync } from "node:fs";
+import { explainTooOld } from "#lib/base/old-releases.ts";
 import { version } from "#lib/base/version.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
 import { memberWarnings } from "#datastore/replica/roles/member-warnings.ts";
@@ -55,6 +56,7 @@ export function composeStatus(name: string, replica: ReplicaStatus, kubelet?: Ku
 export function replicaWarnings(replica: ReplicaStatus): string[] {
   const { corruption, members } = replica;
   const warnings = [...memberWarnings(members), ...slowDiskWarnings(members)];
+  if (replica.ready) warnings.unshift(...(replica.tooOld ?? []).map((name) => explainTooOld(name)));
   if (corruption === undefined || isAlone(replica)) return warnings;
   const remedy =
     "the node fetches a new copy automatically once the other members have a quorum, but check its disk";
@@ -65,7 +67,9 @@ function replicaProblem(replica: ReplicaStatus): string | undefined {
   if (replica.corruption !== undefined && isAlone(replica))
     return `the only copy of the datastore is corrupt (${replica.corruption})`;
   if (replica.trouble !== undefined) return replica.trouble;
-  return replica.ready ? undefined : notReadyReasons.noLeader;
+  if (replica.ready) return undefined;
+  const [tooOld] = replica.tooOld ?? [];
+  return tooOld === undefined ? notReadyReasons.noLeader : explainTooOld(tooOld);
 }
 
 function isAlone({ members, memberId }: ReplicaStatus): boolean {

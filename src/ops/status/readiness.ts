@@ -13,6 +13,7 @@ import { clockProblem } from "#ops/service/host-problems.ts";
 import { findNode, serviceManagerOf, runState } from "#ops/service/process-control.ts";
 import { explainUnresponsive } from "#ops/service/restarts.ts";
 import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
+import { explainOldServer } from "#kube/client/server-release.ts";
 import { nodes } from "#kube/kinds/resources.ts";
 import { kubeletProblem, needsRestore, notReadyReasons, readStatus } from "./node-status.ts";
 import { classifyReason, createWaitReporter, podNetwork } from "./wait-progress.ts";
@@ -122,7 +123,11 @@ async function checkWorker(dataDir: string, identity: NodeIdentity): Promise<Not
   // The Node stays Ready for a while after the process has exited.
   if (findNode(dataDir) === undefined) return diagnoseNoResponse(dataDir, nodeProcess);
   try {
-    const node = await withClient(dataDir, identity, (client) => client.get(nodes, undefined, identity.name));
+    const [node, server] = await withClient(dataDir, identity, (client) =>
+      Promise.all([client.get(nodes, undefined, identity.name), client.getPath("/version")]),
+    );
+    const refusal = explainOldServer("the API server", server);
+    if (refusal !== undefined) return { cause: refusal };
     const cause = kubeletProblem({ node, hasStarted: await isPortOpen("127.0.0.1", identity.ports.agent) });
     return cause === undefined ? undefined : classifyReason(cause);
   } catch (error) {

@@ -1,5 +1,7 @@
 /** Provides the release section of `trivet status`: mixed versions, and pending or unfinished upgrades. */
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import { explainOldServer } from "#kube/client/server-release.ts";
+import { explainTooOld, isTooOld } from "#lib/base/old-releases.ts";
 import { ReleaseStore } from "#release/release-store.ts";
 import { compareVersions } from "#release/versions.ts";
 import { nodeHealth } from "./health.ts";
@@ -14,7 +16,7 @@ export interface ReleaseStatus {
    * object.
    */
   releases?: Record<string, string[]>;
-  /** Describes a running, unfinished or pending upgrade. */
+  /** Describes a running, unfinished, pending or required upgrade. */
   upgrade?: string;
   /** Why the other nodes' versions and the upgrade record could not be read. */
   releasesNotChecked?: string;
@@ -29,14 +31,24 @@ export async function releaseStatus(
   commandVersion: string,
   queryCluster: boolean,
 ): Promise<ReleaseStatus> {
-  const clusterStatus = queryCluster
-    ? await withNodeApiClient(dataDir, identity, readClusterStatus, { deadlineMs }).catch(
-        ({ message }: Error) => ({
-          releasesNotChecked: message,
-        }),
-      )
-    : {};
-  return { ...readLocalStatus(dataDir, commandVersion), ...clusterStatus };
+  const running = runningVersion(dataDir);
+  if (running !== undefined && isTooOld(running)) return { upgrade: explainTooOld(identity.name, running) };
+  const query = (read: (api: NodeApiClient) => Promise<ReleaseStatus>) =>
+    withNodeApiClient(dataDir, identity, read, { deadlineMs });
+  const local = readLocalStatus(dataDir, commandVersion);
+  // The rest of a worker's status reports an unreachable API.
+  if (identity.role === "worker" && running !== undefined)
+    return { ...local, ...(await query(readServerStatus).catch(() => ({}))) };
+  if (!queryCluster) return local;
+  return {
+    ...local,
+    ...(await query(readClusterStatus).catch(({ message }: Error) => ({ releasesNotChecked: message }))),
+  };
+}
+
+async function readServerStatus({ client }: NodeApiClient): Promise<ReleaseStatus> {
+  const upgrade = explainOldServer("the API server", await client.getPath("/version"));
+  return upgrade === undefined ? {} : { upgrade };
 }
 
 function readLocalStatus(dataDir: string, commandVersion: string): ReleaseStatus {
@@ -51,9 +63,11 @@ async function readClusterStatus(api: NodeApiClient): Promise<ReleaseStatus> {
   const byVersion = new Map<string, string[]>();
   for (const { name, version } of nodes.map(nodeHealth))
     if (version !== undefined) byVersion.set(version, [...(byVersion.get(version) ?? []), name]);
+  const [tooOld] = byVersion.entries().filter(([version]) => isTooOld(version));
   const state = record?.isRunning ? "is running" : "is unfinished; run the same command again to finish it";
   return {
     ...(byVersion.size > 1 && { releases: Object.fromEntries(byVersion) }),
     ...(record && { upgrade: `to ${record.version}, started on ${record.node}, ${state}` }),
+    ...(tooOld && { upgrade: explainTooOld(tooOld[1][0]!, tooOld[0]) }),
   };
 }

@@ -62,6 +62,8 @@ const helloSchema = v.object({
   clusterId: nonEmpty,
   id: v.pipe(integer, v.minValue(1)),
   channel: v.picklist(["raft", "bulk"]),
+  /** See `lib/base/capability.ts`. Absent before capability 6. */
+  capability: v.exactOptional(count),
   /** The formats that the sender supports. If absent, only format 1. */
   formats: v.exactOptional(formatRange),
   /** The host:port that the sender currently listens on, which may differ from its member record. */

@@ -15,6 +15,8 @@ import { joinHostPort, splitHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { duplicateNodeError, FatalError } from "#lib/base/errors.ts";
 import { nextBackoffMs } from "#lib/base/backoff.ts";
+import { minimumCapability, ownCapability } from "#lib/base/capability.ts";
+import { explainTooOld } from "#lib/base/old-releases.ts";
 import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import type { NodeId } from "#datastore/raft/types.ts";
 import type { FormatRange } from "#datastore/store/format.ts";
@@ -26,7 +28,7 @@ import { PeerConnection, protocolVersion } from "./peer-connection.ts";
 import { PeerTrust } from "./peer-trust.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "../ports.ts";
 import type { Revocations } from "./revocations.ts";
-import { successionOf } from "./succession.ts";
+import { createHello, exchangeHellos, successionOf } from "./succession.ts";
 import type { PeerTls } from "../types.ts";
 import type { Hello, Succession } from "./peer-messages.ts";
 
@@ -96,6 +98,8 @@ interface Link {
   instance?: string | undefined;
   /** When the peer first rejected this node as a duplicate. */
   rejectedSinceMs?: number | undefined;
+  /** Whether the last connection was closed because of the peer's release. */
+  isTooOld?: boolean;
 }
 
 export class TlsTransport implements PeerTransport {
@@ -196,6 +200,10 @@ export class TlsTransport implements PeerTransport {
     return this.#links.get(`${to}/raft`)?.open === true;
   }
 
+  isTooOld(peer: NodeId): boolean {
+    return this.#links.get(`${peer}/raft`)?.isTooOld === true;
+  }
+
   send(to: NodeId, channel: Channel, frame: Uint8Array): boolean {
     const link = this.#links.get(`${to}/${channel}`);
     return link !== undefined && link.open && link.connection !== undefined && link.connection.send(frame);
@@ -237,12 +245,15 @@ export class TlsTransport implements PeerTransport {
       () => socket.destroy(new Error("connection timed out")),
       connectTimeoutMs,
     );
+    let isTooOld = false;
     const connection = new PeerConnection(
       socket,
       {
         onHello: (hello) => {
           clearTimeout(connectTimer);
           if (this.#handleRejection(link, hello) || !this.#isExpected(link, hello, socket)) return;
+          link.isTooOld = isTooOld = !isRecent(hello);
+          if (isTooOld) return connection.close(explainTooOld(link.peer.name ?? link.address));
           this.#trust.onOpen(socket, (frame) => connection.send(frame));
           link.instance = hello.instance;
           link.rejectedSinceMs = undefined;
@@ -259,6 +270,7 @@ export class TlsTransport implements PeerTransport {
         },
         onClose: (reason) => {
           clearTimeout(connectTimer);
+          link.isTooOld = isTooOld;
           this.#onLinkClosed(link, connection, reason);
         },
       },
@@ -396,6 +408,19 @@ export class TlsTransport implements PeerTransport {
       return;
     }
     let from: NodeId | undefined;
+    const admit = (hello: Hello, isAccepted: boolean): void => {
+      if (!isAccepted || socket.destroyed) return connection.close("the peer's release is too old");
+      // A hello without an address is a query, after which no frames are accepted from a release that is not known.
+      if (hello.address !== undefined || hello.capability !== undefined) from = hello.id;
+      connection.sendHello({
+        ...this.#hello(hello.channel),
+        hasLeader: this.#options.hasLeader?.() === true,
+      });
+      this.#trust.onOpen(socket, (frame) => connection.send(frame));
+      this.#learnAddress(hello);
+      this.#learnMovedPeers(hello);
+      this.#redialNow(hello);
+    };
     const connection = new PeerConnection(
       socket,
       {
@@ -416,15 +441,8 @@ export class TlsTransport implements PeerTransport {
             setTimeout(() => connection.close("duplicate instance of a member"), rejectionLingerMs);
             return;
           }
-          from = hello.id;
-          connection.sendHello({
-            ...this.#hello(hello.channel),
-            hasLeader: this.#options.hasLeader?.() === true,
-          });
-          this.#trust.onOpen(socket, (frame) => connection.send(frame));
-          this.#learnAddress(hello);
-          this.#learnMovedPeers(hello);
-          this.#redialNow(hello);
+          if (hello.capability !== undefined) admit(hello, isRecent(hello));
+          else void this.#callBack(hello).then((isAccepted) => admit(hello, isAccepted));
         },
         onFrame: (frame) => {
           if (from !== undefined && !this.#trust.consume(socket, frame))
@@ -435,6 +453,17 @@ export class TlsTransport implements PeerTransport {
       this.#formats,
     );
     this.#incoming.add(connection);
+  }
+
+  /** Capability 5 differs from earlier ones only in its response, so this asks the peer for one. Never rejects. */
+  async #callBack({ id, address, instance }: Hello): Promise<boolean> {
+    if (address === undefined) return true;
+    if (instance !== undefined && this.#links.get(`${id}/raft`)?.instance === instance) return true;
+    const query = createHello(this.#options.id, this.#options.clusterId);
+    const response = await exchangeHellos(address, query, this.#trust.tls, connectTimeoutMs).catch(
+      () => undefined,
+    );
+    return response?.id === id && isRecent(response);
   }
 
   /**
@@ -478,6 +507,7 @@ export class TlsTransport implements PeerTransport {
     const address = this.#options.address ?? joinHostPort(listen.host, this.port);
     return {
       version: protocolVersion,
+      capability: ownCapability,
       clusterId,
       id,
       channel,
@@ -487,6 +517,11 @@ export class TlsTransport implements PeerTransport {
       ...(moved.length === 0 ? {} : { moved }),
     };
   }
+}
+
+/** Capability 5 does not send its number, but is the first whose response has `hasLeader`. */
+function isRecent({ capability, hasLeader }: Hello): boolean {
+  return capability === undefined ? hasLeader !== undefined : capability >= minimumCapability;
 }
 
 function tlsOptions(tls: PeerTls) {

@@ -7,6 +7,7 @@
  */
 
 import { connect } from "node:tls";
+import { ownCapability } from "#lib/base/capability.ts";
 import { splitHostPort } from "#lib/base/host-port.ts";
 import type { Random } from "#lib/base/ports.ts";
 import type { ConfState, NodeId } from "#datastore/raft/types.ts";
@@ -133,5 +134,5 @@ export function exchangeHellos(
 }
 
 export function createHello(id: NodeId, clusterId: string): Hello {
-  return { version: 1, clusterId, id, channel: "raft", formats: supportedFormats };
+  return { version: 1, capability: ownCapability, clusterId, id, channel: "raft", formats: supportedFormats };
 }
