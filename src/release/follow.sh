@@ -42,13 +42,8 @@ export TRIVET_COMMAND="${TRIVET_FOLLOWED:-$root/trivet}"
 unset TRIVET_RELEASE_LINK
 # Never run code from a directory that another user owns.
 if [ -O "$data" ] && [ -O "$data/releases" ]; then
-  if [ -z "${TRIVET_FOLLOWED:-}" ] && find_tree "${1:-}" && [ -f "$tree/trivet" ]; then
-    # A tree of capability 2 has no marker file, and is recognised by its folder.
-    if [ -f "$tree/src/trivet-release" ] || [ -d "$tree/src/release" ]; then
-      TRIVET_FOLLOWED=$TRIVET_COMMAND exec /bin/sh "$tree/trivet" "$@"
-    fi
-    # Capability 1 supports none of the other commands and flags that a systemd unit uses.
-    [ "${1:-}" != serve ] || exec /bin/sh "$tree/trivet" serve --data-dir "$data"
+  if [ -z "${TRIVET_FOLLOWED:-}" ] && find_tree "${1:-}" && [ -f "$tree/trivet" ] && [ -f "$tree/src/trivet-release" ]; then
+    TRIVET_FOLLOWED=$TRIVET_COMMAND exec /bin/sh "$tree/trivet" "$@"
   fi
   [ -z "${TRIVET_FOLLOWED:-}" ] || [ ! -d "$data/release" ] || export TRIVET_RELEASE_LINK="$data/release"
 fi

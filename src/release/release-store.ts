@@ -109,8 +109,12 @@ export class ReleaseStore {
 
   /** Removes all package files, and all trees except the running and the current one. */
   async prune(running: string): Promise<void> {
+    await this.keepOnly([running, this.read("current") ?? ""].map((tree) => basename(tree)));
+  }
+
+  /** Removes the trees and package files whose names are not listed. */
+  async keepOnly(kept: readonly string[]): Promise<void> {
     await this.removeAbandoned();
-    const kept = [running, this.read("current") ?? ""].map((tree) => basename(tree));
     for (const name of this.names().filter((each) => /^\d/.test(each) && !kept.includes(each))) {
       // Rename first, so that a partly deleted tree is never mistaken for a complete one.
       const temporary = this.preparePath(`part-${process.pid}`);

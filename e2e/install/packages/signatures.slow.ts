@@ -68,22 +68,16 @@ test("signed releases on Debian 13", async (t) => {
     assert.match(await refusal(nextVersion), /has no package of/);
   });
 
-  await t.test(
-    "an unsigned mirror works with --allow-unsigned, and in a cluster of an earlier release",
-    async () => {
-      const unsigned = await copyOf(next);
-      rmSync(join(unsigned, "SHA256SUMS.asc"));
-      serve(nextVersion, unsigned);
-      const fromMirror = `trivet upgrade ${nextVersion} --dry-run --release-source ${repository}/releases/latest/download 2>&1`;
-      const accepted = /signature is not verified.*The checks have passed/s;
-      assert.match(await root.must(`${fromMirror} --allow-unsigned`), accepted);
-      await root.must(
-        `sed -i '/"signedReleases": true,/d; s/"signedReleases": true/"other": true/' /var/lib/trivet/node.json`,
-      );
-      assert.match(await root.must(fromMirror), accepted);
-      assert.match(await refusal("latest"), /there is no SHA256SUMS.asc/);
-    },
-  );
+  await t.test("an unsigned mirror works only with --allow-unsigned", async () => {
+    const unsigned = await copyOf(next);
+    rmSync(join(unsigned, "SHA256SUMS.asc"));
+    serve(nextVersion, unsigned);
+    const fromMirror = `trivet upgrade ${nextVersion} --dry-run --release-source ${repository}/releases/latest/download 2>&1`;
+    const accepted = /signature is not verified.*The checks have passed/s;
+    assert.match(await root.must(`${fromMirror} --allow-unsigned`), accepted);
+    await assert.rejects(root.must(fromMirror), /there is no SHA256SUMS.asc/);
+    assert.match(await refusal("latest"), /there is no SHA256SUMS.asc/);
+  });
 
   await t.test(
     "the latest release brings the new key, and an older one cannot pose as the latest",

@@ -1,6 +1,6 @@
 /**
- * Declares `trivet upgrade` and its two hidden helpers: `upgrade-step` runs one upgrade step on a node, and
- * `upgrade-move` restarts that node with another release.
+ * Declares `trivet upgrade` and its hidden helpers, which other releases call: `upgrade-step` runs one upgrade step on a
+ * node, `upgrade-check` runs a staged release's checks, and `upgrade-move` restarts the node with another release.
  */
 import type { Command } from "commander";
 import { Option } from "commander";
@@ -14,7 +14,7 @@ export function addUpgradeCommands(program: Command, context: CommandContext): v
     .option("--dry-run", "run the checks and show the plan without upgrading")
     .option(
       "--force",
-      "upgrade even if nodes are offline or not Ready, removed APIs are in use, Ingresses would stop serving, or replicated volumes are at risk",
+      "upgrade even if nodes are offline or not Ready, removed APIs are in use, the new release finds affected objects, or replicated volumes are at risk",
     )
     .addOption(
       new Option("--release-source <location>", "directory or HTTPS URL with release packages").env(
@@ -29,9 +29,15 @@ export function addUpgradeCommands(program: Command, context: CommandContext): v
   dataDir(program.command("upgrade-step", { hidden: true })).action(async (flags) => {
     const { localSteps } = await import("#ops/upgrade/local-steps.ts");
     const { serveStep } = await import("#ops/upgrade/step-stream.ts");
-    await serveStep(localSteps(context.launcher, flags.dataDir), process.stdin, process.stdout);
+    await serveStep(localSteps(context.launcher, flags.dataDir, true), process.stdin, process.stdout);
     process.stdin.destroy();
   });
+  dataDir(program.command("upgrade-check", { hidden: true }))
+    .option("--cluster", "all nodes are being upgraded")
+    .action(async (flags) => {
+      const { checkRelease } = await import("#ops/upgrade/release-checks.ts");
+      context.print(JSON.stringify(await checkRelease(flags.dataDir, flags.cluster === true)));
+    });
   dataDir(program.command("upgrade-move <move>", { hidden: true })).action(async (move, flags) =>
     (await import("#ops/upgrade/mover.ts")).runMover(context.launcher, flags.dataDir, move),
   );

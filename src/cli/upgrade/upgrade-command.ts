@@ -5,6 +5,8 @@ import { declaredReleaseSource } from "#ops/setup/release-source.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import { table } from "../shared/output.ts";
 import { errorMessage } from "#lib/base/errors.ts";
+import { requireNode } from "#ops/admin-client/node-access.ts";
+import { switchesWhileStopped, switchStoppedNode } from "#ops/upgrade/stopped-node.ts";
 import { Upgrade } from "#ops/upgrade/upgrade.ts";
 import type { CheckedPlan, UpgradeResult } from "#ops/upgrade/upgrade.ts";
 
@@ -19,8 +21,6 @@ interface UpgradeFlags {
 }
 
 const resumeHint = "run the same command again to finish the upgrade";
-const adoptHint =
-  'the cluster keeps its settings: once all nodes are upgraded, "trivet settings adopt" shows the newer defaults';
 const unlockTimeoutMs = 2_000;
 
 export async function upgradeCommand(
@@ -30,6 +30,8 @@ export async function upgradeCommand(
 ): Promise<void> {
   requireRoot("upgrade");
   const { launcher, progress } = context;
+  if (target === undefined && !flags.cluster && !flags.force && switchesWhileStopped(launcher, flags.dataDir))
+    return upgradeStoppedNode(context, flags);
   const upgrade = new Upgrade({
     launcher,
     dataDir: flags.dataDir,
@@ -39,8 +41,10 @@ export async function upgradeCommand(
     isForced: flags.force === true,
     allowsUnsigned: flags.allowUnsigned === true,
     step: (title, work) => progress.step(title, work),
-    findClosedRoutes: async (client) =>
-      (await import("#ingress/control/closed-routes.ts")).findClosedRoutes(client),
+    report({ risks, notes }) {
+      for (const note of notes) progress.line(`  note: ${note}`);
+      for (const risk of risks) progress.line(`  warning: ${risk}`);
+    },
   });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"])
     process.once(signal, () => void interrupt(context, upgrade));
@@ -57,7 +61,6 @@ export async function upgradeCommand(
     }
     for (const risk of plan.risks) progress.line(`  warning: ${risk}`);
     context.print(flags.dryRun ? describePlan(plan) : describeResult(plan, await upgrade.apply(plan)));
-    if (!flags.dryRun) progress.line(adoptHint);
   } catch (cause) {
     throw upgrade.state === "unfinished"
       ? new Error(`${errorMessage(cause)}; ${resumeHint}`, { cause })
@@ -65,6 +68,14 @@ export async function upgradeCommand(
   } finally {
     await upgrade.close();
   }
+}
+
+async function upgradeStoppedNode(context: CommandContext, { dataDir, dryRun }: UpgradeFlags): Promise<void> {
+  const { name } = requireNode(dataDir);
+  if (dryRun)
+    return context.print(`${name} is stopped, and would be switched to ${context.version} (dry run)`);
+  await switchStoppedNode(context.launcher, dataDir);
+  context.print(`${name} is stopped; "trivet start" starts it on ${context.version}`);
 }
 
 /** Reads config.yaml only for a version, so that an error in it does not prevent an upgrade from a file. */

@@ -17,9 +17,6 @@ export interface Endpoint {
   port: number;
 }
 
-/** The node is reachable but does not support the upgrade protocol. */
-export class UpgradeUnsupportedError extends Error {}
-
 export class NodeUnreachableError extends Error {
   readonly node: string;
 
@@ -51,10 +48,6 @@ export function connectToUpgradeEndpoint(
   credentials: TlsCredentials,
 ): Promise<Duplex> {
   return new Promise((resolve, reject) => {
-    let isConnected = false;
-    const unsupported = new UpgradeUnsupportedError(
-      `${name} runs a release that cannot be upgraded from another node: install the new one there and run "trivet upgrade" on it`,
-    );
     const request = openRequest({
       host,
       port,
@@ -65,7 +58,6 @@ export function connectToUpgradeEndpoint(
       headers: { connection: "Upgrade", upgrade: upgradeProtocol },
       timeout: responseTimeoutMs,
     });
-    request.on("socket", (socket) => socket.once("secureConnect", () => (isConnected = true)));
     request.on("timeout", () => request.destroy(new Error("timed out")));
     request.on("upgrade", (_response, socket, head) => {
       socket.unshift(head);
@@ -74,18 +66,13 @@ export function connectToUpgradeEndpoint(
     });
     request.on("response", ({ statusCode }) => {
       const isRejected = statusCode === 401 || statusCode === 403;
-      reject(
-        isRejected
-          ? new Error(`${name} rejected this node's certificate: check that the clocks of both nodes agree`)
-          : unsupported,
-      );
+      const reason = isRejected
+        ? "rejected this node's certificate: check that the clocks of both nodes agree"
+        : `refused the upgrade protocol with status ${statusCode}`;
+      reject(new Error(`${name} ${reason}`));
       request.destroy();
     });
-    request.on("error", (error: NodeJS.ErrnoException) => {
-      // A peer port without the upgrade endpoint closes the connection when it receives HTTP.
-      if (isConnected && /^(ECONNRESET|HPE_)/.test(error.code ?? "")) reject(unsupported);
-      else reject(new NodeUnreachableError({ name, host, port }, error));
-    });
+    request.on("error", (error) => reject(new NodeUnreachableError({ name, host, port }, error)));
     request.end();
   });
 }

@@ -51,13 +51,15 @@ test("the inspection names a node that does not answer as unreachable, but not o
   const credentials = await issueCredentials(authority);
   const { certificate, key } = await issueCertificate(
     authority,
-    { commonName: "old", organizations: [], hosts: ["old"], usages: ["server"], validDays: 1 },
+    { commonName: "other", organizations: [], hosts: ["other"], usages: ["server"], validDays: 1 },
     Date.now(),
   );
-  const old = createServer({ cert: certificate, key }, (_request, response) => response.writeHead(404).end());
+  const other = createServer({ cert: certificate, key }, (_request, response) =>
+    response.writeHead(404).end(),
+  );
   const down = createServer().on("connection", (socket) => socket.destroy());
   const clients: NodeSteps[] = [];
-  for (const [name, server] of Object.entries({ old, down })) {
+  for (const [name, server] of Object.entries({ other, down })) {
     t.after(() => server.close());
     await once(server.listen(0, "127.0.0.1"), "listening");
     const endpoint = { name, host: "127.0.0.1", port: (server.address() as AddressInfo).port };
@@ -65,7 +67,10 @@ test("the inspection names a node that does not answer as unreachable, but not o
   }
   const release = { version: "1.1.0", targetFor: () => assert.fail() };
   const { absent, unreachable } = await inspectNodes(emptyClusterView, clients, release, 0);
-  assert.match(absent.join("\n"), /^old runs a release that cannot .*\nfailed to reach down at /);
+  assert.match(
+    absent.join("\n"),
+    /^other refused the upgrade protocol with status 404\nfailed to reach down at /,
+  );
   assert.deepEqual(unreachable, ["down"]);
 });
 
@@ -78,10 +83,9 @@ test("the endpoint of an IPv6 witness has a host without brackets", () => {
 });
 
 test("the stream carries packages, results and errors, and a broken stream is an error", async () => {
-  let received = "";
   const steps: NodeSteps = {
     inspect: async () => factsOf("n1"),
-    stage: async (_release, content) => void (received = await text(content!.read())),
+    stage: async (_release, content) => ({ risks: [await text(content!.read())], notes: [] }),
     move: () => Promise.reject(new Error("no")),
     finish: () => assert.fail(),
     reboot: () => assert.fail(),
@@ -92,9 +96,11 @@ test("the stream carries packages, results and errors, and a broken stream is an
     return clientSide;
   });
   assert.deepEqual(await remote.inspect(), factsOf("n1"));
-  await remote.stage({ version: "1.1.0" }, { sizeBytes: 4, read: () => Readable.from(["a\n", "b\n"]) });
-  assert.equal(received, "a\nb\n");
-  await assert.rejects(remote.move({ id: "", to: "previous", timeoutMs: 1 }), { message: "no" });
+  const content = { sizeBytes: 4, read: () => Readable.from(["a\n", "b\n"]) };
+  assert.deepEqual(await remote.stage({ version: "1.1.0" }, content), { risks: ["a\nb\n"], notes: [] });
+  await assert.rejects(remote.move({ id: "", to: "previous", timeoutMs: 1, isForced: false }), {
+    message: "no",
+  });
   const broken = remoteSteps("n1", async () => {
     const [clientSide, serverSide] = duplexPair();
     serverSide.once("data", () => clientSide.destroy(new Error("reset")));

@@ -117,7 +117,7 @@ export function quorumRisk({ members }: Pick<Health, "members">, node: string): 
   const missing = others.filter(
     ({ online, replicating, lagEntries }) => !(replicating ?? (online && lagEntries <= maxLagEntries)),
   );
-  // A leader before capability 3 does not report `mayFail`, so estimate it.
+  // A member that has no report from a leader yet does not know `mayFail`.
   const estimate = missing.length === 0 || others.length - missing.length > voters.length / 2;
   if (voters.find(({ name }) => name === node)?.mayFail ?? estimate) return undefined;
   const reasons = missing.map(({ name, online }) => `${name} is ${online ? "catching up" : "offline"}`);

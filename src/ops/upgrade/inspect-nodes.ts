@@ -4,7 +4,7 @@
  */
 import { toError } from "#lib/base/errors.ts";
 import { retry } from "#lib/async/wait.ts";
-import { NodeUnreachableError, UpgradeUnsupportedError } from "./endpoint-client.ts";
+import { NodeUnreachableError } from "./endpoint-client.ts";
 import { polling } from "./polling.ts";
 import type { UpgradeInputs } from "./plan.ts";
 import type { RolloutNode } from "./rollout.ts";
@@ -60,6 +60,5 @@ export async function inspectNodes(
 }
 
 function inspect(steps: NodeSteps, timeoutMs: number): Promise<NodeFacts | Error> {
-  const retryOn = (error: unknown): boolean => !(error instanceof UpgradeUnsupportedError);
-  return retry(() => steps.inspect(), { ...polling(timeoutMs), retryOn }).catch(toError);
+  return retry(() => steps.inspect(), polling(timeoutMs)).catch(toError);
 }

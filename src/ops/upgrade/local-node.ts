@@ -1,6 +1,6 @@
 /**
- * Determines the local node's Trivet release and its readiness, for `trivet upgrade`. It works for every role and
- * release. A "tree" is the directory of an unpacked release.
+ * Determines the local node's Trivet release and its readiness, for `trivet upgrade`. It works for every
+ * role. A "tree" is the directory of an unpacked release.
  */
 import { dirname } from "node:path";
 import { environmentOf } from "#lib/host/processes.ts";
@@ -35,8 +35,7 @@ export async function checkReadyAtVersion(dataDir: string, version: string): Pro
   const identity = requireNode(dataDir);
   const reason = await readinessProblem(dataDir);
   if (reason !== undefined || identity.role === "witness") return reason;
-  // A Node stays Ready across a restart, and capability 1 checks only that condition. The reported version and the kubelet's
-  // port show that the new process is up.
+  // A Node stays Ready across a restart. The reported version and the kubelet's port show that the new process is up.
   const reported = nodeHealth(
     await withNodeApiClient(dataDir, identity, (api) => api.node(identity.name)),
   ).version;

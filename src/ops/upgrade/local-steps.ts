@@ -10,12 +10,11 @@ import { readIssuedKeys } from "#cluster/pki/issued-keys.ts";
 import { readTrust } from "#cluster/pki/key-state.ts";
 import { isBefore } from "#cluster/pki/phases.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
-import { listCopyIds } from "#cluster/state/volume-copies.ts";
 import { installationKind } from "#release/install.ts";
 import { ReleaseStore } from "#release/release-store.ts";
 import { versionOfTree } from "#release/tree.ts";
 import { polling, pollUntilHealthy } from "./polling.ts";
-import { canRollBack, finalizeRelease, stageRelease } from "./staging.ts";
+import { canRollBack, finalizeRelease, runReleaseChecks, stageRelease } from "./staging.ts";
 import type { NodeFacts, NodeSteps } from "./steps.ts";
 import { isStarted } from "#ops/service/process-control.ts";
 import { readStoredFormat } from "#datastore/store/stored-format.ts";
@@ -31,17 +30,18 @@ const minFreeBytes = 32 * 2 ** 20;
 /** Waits this long for Ready, because a node is briefly not Ready during an election or under heavy load. */
 const readyTimeoutMs = 5_000;
 
-export function localSteps(launcher: string, dataDir: string): NodeSteps {
+/** `isCluster` tells the checks of a staged release that all nodes are being upgraded. */
+export function localSteps(launcher: string, dataDir: string, isCluster = false): NodeSteps {
   const releases = new ReleaseStore(dataDir);
   const { name } = requireNode(dataDir);
   const waitForRunningMove = () =>
     waitForProcessExit(() => lockHolders(releases, "move").length > 0, maxMoveMs);
 
-  async function runStep(failure: string, work: () => Promise<void>): Promise<void> {
+  async function runStep<T>(failure: string, work: () => Promise<T>): Promise<T> {
     try {
       await waitForRunningMove();
       for (const purpose of ["command", "move"] as const) requireUnlocked(releases, purpose);
-      await work();
+      return await work();
     } catch (cause) {
       throw new Error(
         hasCode(cause, "ENOSPC")
@@ -55,9 +55,11 @@ export function localSteps(launcher: string, dataDir: string): NodeSteps {
   return {
     inspect: () => waitForRunningMove().then(() => gatherFacts(launcher, dataDir)),
     stage: (release, content) =>
-      runStep(`failed to stage ${release.version}`, () =>
-        stageRelease(readLocalReleases(launcher, dataDir), release, content),
-      ),
+      runStep(`failed to stage ${release.version}`, async () => {
+        const local = readLocalReleases(launcher, dataDir);
+        await stageRelease(local, release, content);
+        return runReleaseChecks(local, release, isCluster);
+      }),
     move: (move) =>
       runStep("failed to switch releases", async () => {
         if (readLastMove(releases)?.id === move.id) return;
@@ -92,7 +94,6 @@ async function gatherFacts(launcher: string, dataDir: string): Promise<NodeFacts
     nodeVersion: process.versions.node,
     freeBytes: freeBytes(dataDir),
     storedFormat: readStoredFormat(join(dataDir, "replica/state.db")),
-    hasCopies: listCopyIds(dataDir).length > 0,
     keys: readKeyFacts(dataDir, role),
     boot: readBootFacts(dataDir, name),
     staged: releases.names().flatMap((each) => /^(.+)_[\da-f]+$/.exec(each)?.[1] ?? []),

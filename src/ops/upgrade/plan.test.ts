@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { factsOf, healthOf, volumeIn } from "./cluster.test-support.ts";
+import { factsOf, healthOf } from "./cluster.test-support.ts";
 import { findPodRegression, podHealth, quorumRisk } from "./health.ts";
 import { planUpgrade } from "./plan.ts";
 import type { UpgradeInputs } from "./plan.ts";
@@ -42,26 +42,16 @@ test("upgrades standbys, then voters, the leader and workers, and skips upgraded
   assert.deepEqual(findings, { errors: [], risks: [], notes: [] });
 });
 
-test("replicated volumes block a downgrade to 0.2.0, even if only the node knows of them", () => {
-  const inputs = inputsOf([factsOf("a")], { version: "0.2.0" });
-  assert.deepEqual(planUpgrade(inputs).risks, []);
-  inputs.health.volumes = [volumeIn("Healthy")];
-  const withCopies = [factsOf("a", { hasCopies: true })];
-  for (const each of [inputs, inputsOf(withCopies, { version: "0.2.0" })])
-    assert.match(planUpgrade(each).risks.join(), /0.2.0 does not support replicated volumes/);
-  assert.deepEqual(planUpgrade(inputsOf(withCopies, { version: "0.3.0" })).risks, []);
-});
-
-test("an upgrade waits for a key rotation, and rotated keys rule out a release without rotation", () => {
-  const plan = (generation: number, isRotating: boolean, version: string) =>
-    planUpgrade(inputsOf([factsOf("a", { keys: { generation, isRotating } })], { version }));
-  assert.match(plan(2, true, "1.1.0").risks.join(), /is rotating its keys/);
-  assert.match(plan(2, false, "0.3.0").errors.join(), /0.3.0 cannot use keys that have been rotated/);
-  for (const { errors, risks } of [plan(2, false, "0.4.0"), plan(1, false, "0.3.0")])
-    assert.deepEqual([...errors, ...risks], []);
+test("an upgrade waits for a key rotation", () => {
+  const risks = (isRotating: boolean) =>
+    planUpgrade(inputsOf([factsOf("a", { keys: { generation: 2, isRotating } })])).risks;
+  assert.match(risks(true).join(), /is rotating its keys/);
+  assert.deepEqual(risks(false), []);
 });
 
 const incompatibleCases: [Partial<NodeFacts>, Partial<Target["manifest"]>, RegExp][] = [
+  [{ version: "0.4.0" }, {}, /a runs Trivet 0.4.0, .* upgrade all nodes to 0.5.0 first/],
+  [{}, { version: "0.4.0" }, /a downgrade can only go back to 0.5.0/],
   [{}, { architecture: "arm64" }, /next.deb is for arm64, and a is an amd64 machine/],
   [{ glibc: "2.9" }, { glibcMin: "2.34" }, /needs glibc 2.34 or later, and a has 2.9/],
   [{ storedFormat: 6 }, {}, /up to format 5, and a has stored format 6/],

@@ -2,13 +2,13 @@
  * Decides whether an upgrade may start, and in which order the nodes are upgraded. The plan is a pure function of what
  * the nodes run now, not of recorded progress, so repeating the command resumes an interrupted upgrade.
  */
+import { explainTooOld, isTooOld, previousRelease } from "#lib/base/old-releases.ts";
 import { kubernetesMin } from "#lib/base/version.ts";
 import { compareVersions, minorOf } from "#release/versions.ts";
 import { quorumRisk } from "./health.ts";
 import type { Health } from "./health.ts";
-import { rotatedKeysError, rotationRisk } from "./key-rotation.ts";
-import { downgradeRisk } from "./replicated-volumes.ts";
-import type { NodeFacts, Target } from "./steps.ts";
+import { rotationRisk } from "./key-rotation.ts";
+import type { Findings, NodeFacts, Target } from "./steps.ts";
 
 export interface UpgradeInputs {
   version: string;
@@ -30,14 +30,11 @@ export interface RemovedApi {
   requests: number;
 }
 
-export interface Plan {
+export interface Plan extends Findings {
   /** The nodes to upgrade, in order. */
   moves: NodeFacts[];
   /** Problems that make the upgrade impossible. */
   errors: string[];
-  /** Problems that block the upgrade unless `--force` is given. */
-  risks: string[];
-  notes: string[];
 }
 
 /** The disk space that is reserved for the datastore. */
@@ -53,18 +50,13 @@ export function planUpgrade(inputs: UpgradeInputs): Plan {
   );
   const errors = outdated.map(
     ({ facts, target }) =>
-      rotatedKeysError(facts, version) ??
-      checkCompatibility(facts, target) ??
-      checkVersionSkew(inputs, target),
+      checkAge(facts, version) ?? checkCompatibility(facts, target) ?? checkVersionSkew(inputs, target),
   );
   const risks = [
     ...inputs.absent,
     ...inputs.nodes.map(({ facts }) => readinessProblem(facts)),
     ...(moves.length === 0 ? [] : inputs.nodes.map(({ facts }) => rotationRisk(facts))),
     ...moves.map(({ name }) => quorumRisk(health, name)),
-    ...moves.map(({ hasCopies }) =>
-      hasCopies || health.volumes?.length ? downgradeRisk(version) : undefined,
-    ),
     ...(moves.length === 0 ? [] : [checkMixedReleases(inputs)]),
     ...removedApis.filter(({ users }) => users.length > 0).map((each) => describeRemovedApi(version, each)),
   ];
@@ -92,8 +84,19 @@ export function sortForUpgrade<T extends Pick<NodeFacts, "name" | "role">>(
   return nodes.toSorted((a, b) => rank(a) - rank(b) || a.name.localeCompare(b.name, "en", { numeric: true }));
 }
 
+/** Returns one line, which is all that is shown of a failed step. */
+export function describeRisks(risks: readonly string[]): string {
+  return `${risks.join("; ")}; fix that, or use --force`;
+}
+
 export function readinessProblem({ name, notReadyReason }: NodeFacts): string | undefined {
   return notReadyReason === undefined ? undefined : `${name} is not Ready: ${notReadyReason}`;
+}
+
+function checkAge(node: NodeFacts, version: string): string | undefined {
+  if (isTooOld(node.version)) return explainTooOld(node.name, node.version);
+  if (!isTooOld(version)) return undefined;
+  return `a downgrade can only go back to ${previousRelease.version}: to return to ${version}, restore a backup that was taken with that version`;
 }
 
 function checkCompatibility(node: NodeFacts, { manifest, package: file }: Target): string | undefined {
@@ -149,7 +152,7 @@ function describeRemovedApi(version: string, { api, users, requests }: RemovedAp
   return `${version} removes ${api}, which ${use}${requests > 0 ? `; requests since the API servers started: ${requests}` : ""}`;
 }
 
-export function abbreviate(users: readonly string[]): string {
+function abbreviate(users: readonly string[]): string {
   const more = users.length > maxUsersShown ? ` and ${users.length - maxUsersShown} more` : "";
   return `${users.slice(0, maxUsersShown).join(", ")}${more}`;
 }

@@ -6,7 +6,6 @@ import type { APIGroupList, APIResourceList } from "#kube/kinds/types/meta-v1.d.
 import type { ApiClient, ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { apiServices, customResourceDefinitions } from "#kube/kinds/resources.ts";
-import { isSkewedKind } from "#kube/contracts/skewed-apis.ts";
 import type { RemovedApi } from "./plan.ts";
 
 type Extension = KubeObject & { spec: { group?: string; service?: object } };
@@ -17,10 +16,7 @@ export async function findRemovedApis(
   targetApis: readonly string[],
   metrics: () => Promise<string>,
 ): Promise<RemovedApi[]> {
-  // `skewed-objects.ts` checks the kinds that only an earlier release lacks.
-  const removed = (await builtInResources(client)).filter(
-    (each) => !targetApis.includes(apiOf(each)) && !isSkewedKind(each),
-  );
+  const removed = (await builtInResources(client)).filter((each) => !targetApis.includes(apiOf(each)));
   const samples = removed.length === 0 ? [] : (await metrics()).split("\n");
   return Promise.all(
     removed.map(async (resource) => {

@@ -1,13 +1,6 @@
-/** Decides when replicated volumes hold up an upgrade, a downgrade or a rollback. */
+/** Decides when replicated volumes hold up an upgrade or a rolling reboot. */
 import { describeReplication, phaseOf } from "#kube/kinds/storage/replicated-volume.ts";
-import { releaseSupports } from "#lib/base/old-releases.ts";
 import type { Health } from "./health.ts";
-
-/** Returns what the release would do to replicated volumes, or undefined if it supports them. */
-export function downgradeRisk(version: string): string | undefined {
-  if (releaseSupports(version, "replicatedVolumes")) return undefined;
-  return `${version} does not support replicated volumes, which could neither start nor fail over, and whose writes could hang: copy their data to local volumes and delete them first, or use --force`;
-}
 
 /**
  * Describes the volumes that the next restart must wait for: those that are rebuilding, and those that were Healthy at

@@ -23,7 +23,6 @@ type Fault = "none" | "exits" | "hangs" | "restarts a container";
 function clusterWith(
   fault: Fault,
   degrade: (health: Health, starts: string[]) => void = () => undefined,
-  previous = oldVersion,
   unreachable: string[] = [],
 ) {
   const clock = new SimulatedClock();
@@ -52,7 +51,7 @@ function clusterWith(
       steps: {
         inspect: async () => ({ ...facts }),
         async move({ id, to }) {
-          facts.previous = previous;
+          facts.previous = oldVersion;
           const transition = {
             from: releaseAt(facts.version),
             to: releaseAt(to === "previous" ? oldVersion : newVersion),
@@ -81,10 +80,7 @@ function clusterWith(
   const step = async (_title: string, work: () => Promise<string>) => {
     await work();
   };
-  const run = (
-    confirmLock = async () => {},
-    rollbackRisks = async (_version: string): Promise<string[]> => [],
-  ) =>
+  const run = (confirmLock = async () => {}) =>
     runWithClock(
       clock,
       rollOut({
@@ -94,7 +90,6 @@ function clusterWith(
         health,
         step,
         confirmLock,
-        rollbackRisks,
         timeoutMs,
         isForced: false,
         newId: randomUUID,
@@ -137,24 +132,6 @@ test("a volume that loses a copy stops the upgrade, but one that had only one do
   assert.equal(await degradedAfter(0).run(), undefined);
 });
 
-test("upgraded nodes do not roll back to a release without replication", async () => {
-  const { run, starts } = clusterWith("exits", (health) => (health.volumes = [volumeIn("Healthy")]), "0.2.0");
-  await assert.rejects(run(), /rollback failed: 0.2.0 does not support replicated volumes/);
-  assert.equal(starts(), "b+ c+ c-");
-});
-
-test("objects with newer APIs stop a rollback, but a failed check does not", async () => {
-  const blocked = clusterWith("exits");
-  await assert.rejects(
-    blocked.run(undefined, async (version) => [`${version} lacks it`]),
-    /rollback failed: 1.0.0 lacks it/,
-  );
-  assert.equal(blocked.starts(), "b+ c+ c-");
-  const down = clusterWith("exits");
-  await down.run(undefined, () => Promise.reject(new Error("no quorum")));
-  assert.equal(down.starts(), "b+ c+ c- b-");
-});
-
 test("all nodes roll back if a pod on another node stays unready", async () => {
   const { run, starts } = clusterWith(
     "none",
@@ -174,7 +151,7 @@ for (const [symptom, show] of Object.entries<(health: Health, isUp: boolean) => 
 }))
   test(`"${symptom}" causes a rollback only if d was reachable before the upgrade`, async () => {
     const runWithout = (...unreachable: string[]) =>
-      clusterWith("none", (health, { length }) => show(health, length === 0), oldVersion, unreachable).run();
+      clusterWith("none", (health, { length }) => show(health, length === 0), unreachable).run();
     assert.equal(await runWithout("d"), undefined);
     assert.equal((await runWithout("e"))?.message, `cluster health degraded with 1.1.0 on b: ${symptom}`);
   });

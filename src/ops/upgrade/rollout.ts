@@ -10,7 +10,7 @@ import { quorumRisk, findRegression, withoutNodes } from "./health.ts";
 import type { Health } from "./health.ts";
 import { polling, pollUntilHealthy, recoveryMs } from "./polling.ts";
 import { sortForUpgrade, readinessProblem } from "./plan.ts";
-import { describeRecoveringVolumes, downgradeRisk, healthyIn } from "./replicated-volumes.ts";
+import { describeRecoveringVolumes, healthyIn } from "./replicated-volumes.ts";
 import type { Move, NodeFacts, NodeSteps, ReleaseName } from "./steps.ts";
 
 export interface RolloutNode {
@@ -28,13 +28,11 @@ export interface Rollout {
    */
   unreachable: readonly string[];
   timeoutMs: number;
-  /** Restarts voters even if that loses the quorum, and ignores replicated volumes and newer APIs. */
+  /** Restarts voters even if that loses the quorum, and ignores replicated volumes. */
   isForced: boolean;
   clock: Clock;
   newId(): string;
   health(): Promise<Health>;
-  /** Describes the objects that a rollback to the version would break. */
-  rollbackRisks(version: string): Promise<string[]>;
   /** Rejects when another command has taken over. */
   confirmLock(): Promise<void>;
   step(title: string, work: (report?: (detail: string) => void) => Promise<string>): Promise<void>;
@@ -122,17 +120,6 @@ async function rollBack(rollout: Rollout): Promise<void> {
     nodes: [],
     pods: [],
   };
-  for (const { facts, steps } of rollout.isForced ? [] : moved) {
-    const risk = downgradeRisk(facts.previous!);
-    // The node may have received a copy since it was last inspected.
-    if (risk && (health.volumes?.length || (await steps.inspect().catch(() => facts)).hasCopies))
-      throw new Error(risk);
-  }
-  for (const version of new Set(rollout.isForced ? [] : moved.map(({ facts }) => facts.previous!))) {
-    // As above, a cluster that cannot answer is rolled back.
-    const [risk] = await rollout.rollbackRisks(version).catch(() => []);
-    if (risk !== undefined) throw new Error(risk);
-  }
   for (const node of ordered(moved, health).toReversed())
     await rollout.step(`${node.facts.name}: rolling back to ${node.facts.previous}`, async () => {
       await move(rollout, node, "previous");

@@ -20,14 +20,23 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { version as ownVersion } from "#lib/base/version.ts";
 import { ensureOwnRelease, ReleaseStore } from "#release/release-store.ts";
 import { ownTree, versionOfTree } from "#release/tree.ts";
 import { readPackage } from "#release/unpack.ts";
 import { factsOf } from "./cluster.test-support.ts";
 import { resolveRelease } from "./source.ts";
 import type { ReleaseLookup } from "./source.ts";
-import { canRollBack, prepareRollbackTree, finalizeRelease, stageRelease, treeFor } from "./staging.ts";
+import {
+  canRollBack,
+  prepareRollbackTree,
+  finalizeRelease,
+  runReleaseChecks,
+  stageRelease,
+  treeFor,
+} from "./staging.ts";
 import type { LocalReleases } from "./staging.ts";
+import { switchesWhileStopped, switchStoppedNode } from "./stopped-node.ts";
 
 function scratch(t: TestContext): string {
   const directory = realpathSync(mkdtempSync(join(tmpdir(), "trivet-staging-")));
@@ -39,6 +48,7 @@ function scratch(t: TestContext): string {
 function writeTree(tree: string, version: string, kind?: string): string {
   rmSync(join(tree, "trivet"), { force: true });
   cpSync(join(ownTree, "src/release/follow.sh"), join(tree, "src/release/follow.sh"));
+  writeFileSync(join(tree, "src/trivet-release"), "");
   const launcher = `#!/bin/sh\nset -eu\nroot=$(cd "\${0%/*}" && pwd -P)\n. "$root/src/release/follow.sh"\necho trivet ${version}\n`;
   writeFileSync(join(tree, "trivet"), launcher, { mode: 0o755 });
   writeFileSync(join(tree, "package.json"), JSON.stringify({ version }, undefined, 2));
@@ -66,11 +76,16 @@ function pack(directory: string, ...flags: string[]): string {
   return file;
 }
 
-async function startedNode(directory: string, location: string, kind?: string): Promise<LocalReleases> {
-  const installed = writeTree(join(directory, location), "1.0.0", kind);
+async function startedNode(
+  directory: string,
+  location: string,
+  kind?: string,
+  version = "1.0.0",
+): Promise<LocalReleases> {
+  const installed = writeTree(join(directory, location), version, kind);
   const releases = new ReleaseStore(join(directory, "my data"));
   await ensureOwnRelease(dirname(releases.directory), join(installed, "trivet"));
-  return { releases, installed, running: { tree: releases.read("current") ?? installed, version: "1.0.0" } };
+  return { releases, installed, running: { tree: releases.read("current") ?? installed, version } };
 }
 
 /** Returns the version of the release that handles this command. */
@@ -102,7 +117,6 @@ test("the paths that other releases use exist (see src/release/README.md)", () =
   for (const path of [
     "../trivet",
     "trivet-release",
-    "release",
     "main/trivet.ts",
     "main/own-imports.ts",
     "main/strip-types.cjs",
@@ -111,17 +125,49 @@ test("the paths that other releases use exist (see src/release/README.md)", () =
     assert.ok(existsSync(join(ownTree, "src", path)), path);
 });
 
-test("the launcher recognises a release by its marker, and 0.2.0 by its folder", async (t) => {
+test("the launcher forwards only to a tree with the marker", async (t) => {
   const local = await startedNode(scratch(t), "clone");
   const tree = scratch(t);
   writeFileSync(join(tree, "trivet"), "echo other");
   await local.releases.setLink("current", tree);
   const responders = () => ["serve", "stop-pods"].map((command) => handlingVersion(local, command));
-  assert.deepEqual(responders(), ["other", "1.0.0"], "0.1.0 gets only serve");
-  for (const path of ["src/trivet-release", "src/release/follow.sh"]) {
-    cpSync(join(ownTree, path), join(tree, path));
-    assert.deepEqual(responders(), ["other", "other"], path);
-    rmSync(join(tree, "src"), { recursive: true });
+  assert.deepEqual(responders(), ["1.0.0", "1.0.0"]);
+  cpSync(join(ownTree, "src/trivet-release"), join(tree, "src/trivet-release"));
+  assert.deepEqual(responders(), ["other", "other"]);
+});
+
+test("a staged release returns findings, and a check that fails or prints anything else is an error", async (t) => {
+  const directory = scratch(t);
+  const local = await startedNode(directory, "clone");
+  const check = (script: string, version = "1.1.0") => {
+    writeFileSync(join(local.installed, "trivet"), `#!/bin/sh\necho noise >&2\n${script}`);
+    return runReleaseChecks(local, { version }, true);
+  };
+  assert.partialDeepStrictEqual(
+    await check(String.raw`echo "{\"risks\":[\"$*\"],\"notes\":[],\"later\":1}"`),
+    {
+      risks: [`upgrade-check --data-dir ${directory}/my data --cluster`],
+      notes: [],
+    },
+  );
+  await assert.rejects(check("echo {}"), /the findings of 1.1.0/);
+  await assert.rejects(check("echo broken; exit 1"), /broken/);
+  assert.deepEqual(await check("exit 1", "0.5.0"), { risks: [], notes: [] });
+});
+
+test("a stopped node switches to the installed release only if its own is too old for a rolling upgrade", async (t) => {
+  for (const [old, expected] of [
+    ["0.4.0", ownVersion],
+    ["0.5.0", "0.5.0"],
+  ] as const) {
+    const local = await startedNode(scratch(t), "usr", "deb", old);
+    rmSync(local.installed, { recursive: true });
+    const launcher = join(writeTree(local.installed, ownVersion, "deb"), "trivet");
+    const dataDir = dirname(local.releases.directory);
+    assert.equal(switchesWhileStopped(launcher, dataDir), old !== expected);
+    if (old !== expected) await switchStoppedNode(launcher, dataDir);
+    assert.equal(handlingVersion(local, "serve"), expected);
+    assert.equal(existsSync(local.running.tree), old === expected);
   }
 });
 

@@ -15,14 +15,16 @@ import { runDetached } from "#release/run-detached.ts";
 import { copyTree, ensureNodeBinary, readPackageJson, versionOfTree } from "#release/tree.ts";
 import { unpackPackage, unpackTar } from "#release/unpack.ts";
 import { compareVersions } from "#release/versions.ts";
-import { firstRelease, releaseSupports } from "#lib/base/old-releases.ts";
+import { parseJson } from "#lib/base/validate.ts";
+import { version as ownVersion } from "#lib/base/version.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { bundledContainerdDir, containerdDirectories } from "#lib/host/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { chooseContainerd } from "#node/kubelet/containerd/choice.ts";
 import { executeSync } from "#lib/host/subprocess.ts";
-import type { PackageContent, ReleaseName } from "./steps.ts";
+import { findingsSchema } from "./steps.ts";
+import type { Findings, PackageContent, ReleaseName } from "./steps.ts";
 
 export interface LocalReleases {
   releases: ReleaseStore;
@@ -51,15 +53,23 @@ export async function stageRelease(
   if (!(await isExecutable(tree)))
     throw new Error(`${tree}/trivet cannot be executed: its file system must not be mounted with noexec`);
   await requireUsableContainerd(local, tree, release.version);
-  const launcher = join(tree, "trivet");
-  // The second variable tells `checkWhileStaged` that a command of this release has shown its findings already.
-  const environment = { TRIVET_FOLLOWED: launcher, TRIVET_CHECKS_GUARDS: "1" };
-  const run = (arg: string) => runDetached([launcher, arg], releases.preparePath("log"), environment);
   // Compile now, so that it does not add to the node's downtime.
-  await run("--compile");
-  const output = await run("version");
+  await runLauncher(releases, tree, "--compile");
+  const output = await runLauncher(releases, tree, "version");
   if (!output.split("\n").includes(`trivet ${release.version}`))
     throw new Error(`the staged release reports an unexpected version: "${output}"`);
+}
+
+/** Runs `trivet upgrade-check` of a staged release. An older release knows nothing that this one does not. */
+export async function runReleaseChecks(
+  local: LocalReleases,
+  release: ReleaseName,
+  isCluster: boolean,
+): Promise<Findings> {
+  if (compareVersions(release.version, ownVersion) < 0) return { risks: [], notes: [] };
+  const args = ["--data-dir", dirname(local.releases.directory), ...(isCluster ? ["--cluster"] : [])];
+  const output = await runLauncher(local.releases, await treeFor(local, release), "upgrade-check", ...args);
+  return parseJson(findingsSchema, output.split("\n").at(-1)!, `the findings of ${release.version}`);
 }
 
 export async function treeFor(
@@ -93,8 +103,7 @@ export async function prepareRollbackTree({ releases, running }: LocalReleases):
       await symlink(join(running.tree, "node_modules"), join(partialTree, "node_modules"));
     } else {
       // Run the launcher to install the dependencies now, while a failure is harmless.
-      const launcher = join(partialTree, "trivet");
-      await runDetached([launcher, "version"], releases.preparePath("log"), { TRIVET_FOLLOWED: launcher });
+      await runLauncher(releases, partialTree, "version");
     }
   });
 }
@@ -145,11 +154,16 @@ async function inheritBinaries(
 ): Promise<void> {
   if (![old, installed].some((each) => existsSync(join(each, "runtime"))))
     await rm(join(tree, "runtime"), { recursive: true, force: true });
-  const findsContainerd = releaseSupports(versionOfTree(tree) ?? firstRelease, "debContainerd");
-  for (const name of ["bin", "runtime", ...(findsContainerd ? [containerdDirectories.deb] : [])])
+  for (const name of ["bin", "runtime", containerdDirectories.deb])
     if (existsSync(join(old, name)) && !existsSync(join(tree, name)))
       await copyTree(join(old, name), join(tree, name));
   await ensureNodeBinary(tree);
+}
+
+/** The tree runs the command itself, instead of forwarding it to the node's release. */
+function runLauncher(releases: ReleaseStore, tree: string, ...args: string[]): Promise<string> {
+  const launcher = join(tree, "trivet");
+  return runDetached([launcher, ...args], releases.preparePath("log"), { TRIVET_FOLLOWED: launcher });
 }
 
 function packageOf(tree: string): string {

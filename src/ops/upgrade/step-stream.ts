@@ -9,7 +9,7 @@ import type { Duplex, Writable } from "node:stream";
 import * as v from "valibot";
 import { parseJson, tryParseJson, validate } from "#lib/base/validate.ts";
 import type { NodeSteps } from "./steps.ts";
-import { factsSchema, moveSchema, releaseNameSchema } from "./steps.ts";
+import { factsSchema, findingsSchema, moveSchema, releaseNameSchema } from "./steps.ts";
 
 const requestSchema = v.variant("step", [
   v.object({ step: v.picklist(["inspect", "finish"]) }),
@@ -55,7 +55,10 @@ export function remoteSteps(name: string, connect: () => Promise<Duplex>): NodeS
       return { ...facts, notReadyReason: trouble || undefined };
     },
     stage: async (release, content) => {
-      await call({ step: "stage", release, sizeBytes: content?.sizeBytes ?? 0 }, content?.read());
+      const sizeBytes = content?.sizeBytes ?? 0;
+      const findings = await call({ step: "stage", release, sizeBytes }, content?.read());
+      // Capability 5 returns no findings.
+      return validate(findingsSchema, findings ?? { risks: [], notes: [] }, `the response of ${name}`);
     },
     move: async (move) => {
       await call({ step: "move", move });

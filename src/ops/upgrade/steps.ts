@@ -9,8 +9,8 @@ import type { PackageKind, ReleaseFacts, ReleaseManifest } from "#release/manife
 export interface NodeSteps {
   /** Returns the node's state, after waiting for any move in progress. */
   inspect(): Promise<NodeFacts>;
-  /** Unpacks the release next to the running one, and checks that it can run. */
-  stage(release: ReleaseName, content?: PackageContent): Promise<void>;
+  /** Unpacks the release next to the running one, checks that it can run, and returns its findings. */
+  stage(release: ReleaseName, content?: PackageContent): Promise<Findings>;
   /**
    * Switches the node to another release, and resolves once that has started. The node completes the move or rolls
    * back, even if the caller exits.
@@ -18,7 +18,7 @@ export interface NodeSteps {
   move(move: Move): Promise<void>;
   /** Makes the running release final: installs its package and removes the rollback release. */
   finish(): Promise<void>;
-  /** Reboots the machine, unless its boot ID is no longer this one. Added by capability 5, for `trivet reboot`. */
+  /** Reboots the machine, unless its boot ID is no longer this one. */
   reboot(bootId: string): Promise<void>;
 }
 
@@ -34,13 +34,21 @@ export interface PackageContent {
   read(): AsyncIterable<Uint8Array>;
 }
 
+/** The result of a release's own checks (`release-checks.ts`). Each entry is one line. */
+export const findingsSchema = v.object({
+  /** Problems that block the upgrade unless `--force` is given. */
+  risks: v.array(v.string()),
+  notes: v.array(v.string()),
+});
+export type Findings = v.InferOutput<typeof findingsSchema>;
+
 export const moveSchema = v.object({
   id: v.string(),
   to: v.union([releaseNameSchema, v.literal("previous")]),
   /** How long the node may take to be Ready again. */
   timeoutMs: v.number(),
-  /** Proceed even if the node's pods cannot be listed. Commands before capability 3 omit this field, and always proceed. */
-  isForced: v.exactOptional(v.boolean()),
+  /** Proceed even if the node's pods cannot be listed. */
+  isForced: v.boolean(),
 });
 export type Move = v.InferOutput<typeof moveSchema>;
 
@@ -63,11 +71,9 @@ export const factsSchema = v.object({
   freeBytes: v.number(),
   /** The format version of the datastore on disk. Absent if the node has no copy of it. */
   storedFormat: v.optional(v.number()),
-  /** Whether the node stores copies of replicated volumes. */
-  hasCopies: v.optional(v.boolean()),
-  /** Absent before capability 4. */
+  /** This and `boot` are absent if the node is too old, which the plan must still be able to report. */
   keys: v.optional(v.object({ generation: v.number(), isRotating: v.boolean() })),
-  /** Absent before capability 5. `obstacle` says why the machine must not be rebooted. */
+  /** `obstacle` says why the machine must not be rebooted. */
   boot: v.optional(
     v.object({ id: v.string(), isRebootRequired: v.boolean(), obstacle: v.optional(v.string()) }),
   ),

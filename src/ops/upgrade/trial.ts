@@ -62,7 +62,7 @@ export async function runTrial(trial: Trial): Promise<string | undefined> {
  */
 export async function baselinePods(
   clock: Clock,
-  { to, timeoutMs, isForced = true }: Move,
+  { to, timeoutMs, isForced }: Move,
   listPods: () => Promise<PodHealth[]>,
 ): Promise<PodHealth[]> {
   if (to === "previous") return [];

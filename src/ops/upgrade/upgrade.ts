@@ -1,12 +1,12 @@
 /**
- * Runs an upgrade: takes the locks, checks the plan, backs up, stages the release, restarts the nodes, and finalizes. A
- * run may be interrupted at any point, and the next run resumes it.
+ * Runs an upgrade: takes the locks, checks the plan, stages the release and runs its checks, backs up, restarts the nodes,
+ * and finalizes. A run may be interrupted at any point, and the next run resumes it.
  */
 import { randomUUID } from "node:crypto";
 import { createReadStream, statSync } from "node:fs";
 import * as v from "valibot";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { releaseSupports } from "#lib/base/old-releases.ts";
+import { explainTooOld, isTooOld } from "#lib/base/old-releases.ts";
 import { version as ownVersion } from "#lib/base/version.ts";
 import { StatusError, toError } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
@@ -23,23 +23,21 @@ import { secrets } from "#kube/kinds/resources.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { requireNotPaused } from "#ops/service/pause-mark.ts";
 import { emptyClusterView, openClusterView } from "./cluster-view.ts";
-import { addsGuards, checkCluster, checkNode } from "./old-releases/guard-check.ts";
-import { ingressRisks } from "./old-releases/ingress-check.ts";
-import type { FindClosedRoutes } from "./old-releases/ingress-check.ts";
+import { readLocalReleases } from "./local-node.ts";
 import { localSteps } from "./local-steps.ts";
 import { UpgradeLock } from "./lock.ts";
 import type { NodesState } from "./lock.ts";
-import { planUpgrade } from "./plan.ts";
+import { describeRisks, planUpgrade } from "./plan.ts";
 import type { Plan } from "./plan.ts";
 import { recoveryMs } from "./polling.ts";
 import { acquireLock } from "./process-lock.ts";
 import { rollOut } from "./rollout.ts";
 import type { Rollout } from "./rollout.ts";
-import { checkSkewedObjects } from "./skewed-objects.ts";
 import { resolveRelease, releaseFromTarget } from "./source.ts";
 import type { ResolvedRelease } from "./source.ts";
 import { inspectNodes } from "./inspect-nodes.ts";
 import type { InspectedNode } from "./inspect-nodes.ts";
+import type { Findings } from "./steps.ts";
 import { withNodeApiClient } from "./node-api-client.ts";
 
 interface UpgradeOptions extends Pick<Rollout, "timeoutMs" | "isForced" | "step"> {
@@ -48,7 +46,8 @@ interface UpgradeOptions extends Pick<Rollout, "timeoutMs" | "isForced" | "step"
   isCluster: boolean;
   isDryRun: boolean;
   allowsUnsigned: boolean;
-  findClosedRoutes: FindClosedRoutes;
+  /** Shows the findings of the new release that do not block the upgrade. */
+  report(findings: Findings): void;
 }
 
 export interface CheckedPlan extends Plan, Pick<Rollout, "unreachable"> {
@@ -97,10 +96,7 @@ export class Upgrade {
         downloads: releases.directory,
         currentVersion: ownVersion,
         keys: readInstalledKeys(),
-        // Older clusters may have configured a mirror without signatures.
-        requiresSignature:
-          !this.#options.allowsUnsigned &&
-          (source === undefined || this.#identity.settings.signedReleases === true),
+        requiresSignature: !this.#options.allowsUnsigned,
       });
     const { releaseFacts } = await import("./release-facts.ts");
     return releaseFromTarget({ manifest: { version: ownVersion, ...releaseFacts() } });
@@ -110,9 +106,12 @@ export class Upgrade {
    * Takes the cluster's lock before inspecting nodes, so that another upgrade's restarts are not mistaken for failures.
    */
   async check(resolved: ResolvedRelease): Promise<CheckedPlan> {
-    const { launcher, dataDir, isCluster, isDryRun, isForced, timeoutMs, findClosedRoutes } = this.#options;
+    const { launcher, dataDir, isCluster, isDryRun, isForced, timeoutMs } = this.#options;
     const { version } = resolved;
-    const local = localSteps(launcher, dataDir);
+    const { running } = readLocalReleases(launcher, dataDir);
+    // This comes first, because the files of such a node may not be readable before they are migrated.
+    if (isTooOld(running.version)) throw new Error(explainTooOld(this.#identity.name, running.version));
+    const local = localSteps(launcher, dataDir, isCluster);
     const { name, notReadyReason } = await local.inspect();
     if (notReadyReason === undefined) this.#view = await openClusterView(dataDir, this.#identity);
     else if (!isForced || isCluster)
@@ -126,20 +125,9 @@ export class Upgrade {
     const inspectTimeoutMs = unfinished === undefined ? 0 : Math.min(timeoutMs, recoveryMs);
     const inputs = await inspectNodes(this.#view, [local, ...others], resolved, inspectTimeoutMs);
     const plan = planUpgrade(inputs);
-    const from = plan.moves.filter(({ role }) => role === "control-plane").map((node) => node.version);
-    if (admin) plan.risks.push(...(await ingressRisks(findClosedRoutes, admin.client, from, version)));
-    if (admin && from.some((each) => addsGuards(each, version))) {
-      const { risks, notes } = await checkCluster(dataDir, this.#identity);
-      plan.risks.push(...risks);
-      plan.notes.push(...notes);
-    }
-    if (plan.moves.some((node) => node.name === name && addsGuards(node.version, version)))
-      plan.risks.push(...(await checkNode(dataDir, this.#identity)));
-    if (
-      notReadyReason === undefined &&
-      plan.moves.some((node) => releaseSupports(node.version, "kubernetes137"))
-    ) {
-      const { risks, notes } = await this.#checkSkewedObjects(version);
+    const own = inputs.nodes.find(({ facts }) => facts.name === name && plan.moves.includes(facts));
+    if (isDryRun && own !== undefined && plan.errors.length === 0) {
+      const { risks, notes } = await this.#stageTemporarily(own);
       plan.risks.push(...risks);
       plan.notes.push(...notes);
     }
@@ -147,14 +135,14 @@ export class Upgrade {
     return { ...plan, version, nodes: inputs.nodes, unreachable: inputs.unreachable, blockers };
   }
 
-  /** Rejects if the backup fails, or if the upgrade can be neither completed nor rolled back. */
+  /** Rejects if the upgrade can be neither completed nor rolled back. */
   async apply({ version, nodes, unreachable, moves }: CheckedPlan): Promise<UpgradeResult> {
     const upgraded = () => nodes.map(({ facts }) => facts).filter((facts) => facts.version === version);
     const isResumed = upgraded().some(({ previous }) => previous !== undefined);
-    if (moves.length > 0 && !isResumed) await this.#backUp();
     this.#state = "unfinished";
     try {
-      for (const node of nodes) if (moves.includes(node.facts)) await this.#stage(node);
+      await this.#stageAndCheck(nodes.filter(({ facts }) => moves.includes(facts)));
+      if (moves.length > 0 && !isResumed) await this.#backUp();
     } catch (error) {
       // Finishing would delete the releases that the nodes of the earlier run need for a rollback.
       if (isResumed) throw error;
@@ -168,7 +156,6 @@ export class Upgrade {
       clock: systemClock,
       newId: randomUUID,
       health: () => this.#view.health(),
-      rollbackRisks: async (previous) => (await this.#checkSkewedObjects(previous)).risks,
       confirmLock: async () => this.#lock?.confirm(),
     });
     await this.#finish(nodes);
@@ -186,16 +173,6 @@ export class Upgrade {
     await this.#view.close?.();
   }
 
-  /** A witness runs nothing that uses the API. */
-  async #checkSkewedObjects(version: string): Promise<Pick<Plan, "risks" | "notes">> {
-    const { name, role } = this.#identity;
-    if (this.#view.admin !== undefined) return checkSkewedObjects(this.#view.admin.client, version);
-    if (role !== "worker") return { risks: [], notes: [] };
-    return withNodeApiClient(this.#options.dataDir, this.#identity, ({ client }) =>
-      checkSkewedObjects(client, version, name),
-    );
-  }
-
   async #backUp(): Promise<void> {
     const { dataDir } = this.#options;
     if (this.#view.admin === undefined) return;
@@ -209,9 +186,33 @@ export class Upgrade {
     });
   }
 
-  #stage({ facts, steps, release, target: { package: packageInfo } }: InspectedNode): Promise<void> {
-    return this.#options.step(`${facts.name}: staging ${release.version}`, async () => {
-      await steps.stage(
+  /** Rejects if the new release finds a risk on any node, unless the upgrade is forced. */
+  async #stageAndCheck(nodes: InspectedNode[]): Promise<void> {
+    const found: Findings[] = [];
+    for (const node of nodes) found.push(await this.#stage(node));
+    // All control-plane nodes report the same objects.
+    const risks = [...new Set(found.flatMap((each) => each.risks))];
+    const notes = [...new Set(found.flatMap((each) => each.notes))];
+    const { isForced, report } = this.#options;
+    report({ risks: isForced ? risks : [], notes });
+    if (risks.length > 0 && !isForced) throw new Error(describeRisks(risks));
+  }
+
+  async #stageTemporarily(local: InspectedNode): Promise<Findings> {
+    const releases = new ReleaseStore(this.#options.dataDir);
+    const before = releases.names();
+    return this.#stage(local).finally(() => releases.keepOnly(before));
+  }
+
+  async #stage({
+    facts,
+    steps,
+    release,
+    target: { package: packageInfo },
+  }: InspectedNode): Promise<Findings> {
+    let findings!: Findings;
+    await this.#options.step(`${facts.name}: staging ${release.version}`, async () => {
+      findings = await steps.stage(
         release,
         packageInfo && {
           sizeBytes: statSync(packageInfo.file).size,
@@ -220,6 +221,7 @@ export class Upgrade {
       );
       return "done";
     });
+    return findings;
   }
 
   async #finish([local, ...others]: InspectedNode[]): Promise<void> {
@@ -234,10 +236,10 @@ export class Upgrade {
   }
 }
 
-/** Returns the passphrase of scheduled backups, if there is one. Capability 1 has no such route. */
+/** Returns the passphrase of scheduled backups, if there is one. */
 async function scheduledPassphrase(client: ApiClient): Promise<string | undefined> {
   try {
-    // Look for a policy first. Without one, capability 2 loads the route on first use, which fails after a `git pull`.
+    // Without a policy, the request would make the node load its backup controller.
     await client.get(secrets, stateSecret.namespace, stateSecret.name);
     const response = await client.getPath(`/trivet/v1/${routeName}`);
     return validate(v.object({ policy: policySchema }), response, "the backup policy").policy.passphrase;
