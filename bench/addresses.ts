@@ -28,7 +28,7 @@ const kubeconfig = lab.pathOf("n1", "/var/lib/trivet/kubeconfig");
 const outagesMs = new Map<string, number[]>();
 
 await lab.mustRun("n1", [launcher, "enable", "loadbalancer", `${pool[0]}-${pool.at(-1)}`]);
-await lab.mustRun("n1", [launcher, "api-address", apiAddress]);
+await lab.mustRun("n1", [launcher, "settings", "set", `api-address=${apiAddress}`]);
 await new Kubectl(kubeconfig).apply(
   ...pool.map((_, index) => loadBalancerService(`web-${index}`, 80)),
   ...names.map((name) => webPod(`on-${name}`, name)),

@@ -50,7 +50,7 @@ export async function startCluster(
 
 /** Gives the API a virtual IP. Resolves with the path of a kubeconfig that uses it. */
 export async function enableVirtualIp(): Promise<string> {
-  await trivet("api-address", virtualIp);
+  await trivet("settings", "set", `api-address=${virtualIp}`);
   const kubeconfig = join(homedir(), "kubeconfig");
   await waitFor("the virtual IP in the kubeconfig", async () => {
     const text = await trivet("config");

@@ -262,7 +262,7 @@ for (const { families, nodes, workers, skip } of clusters)
           const { code, stderr } = await lab.exec("n1", ...args);
           assert.equal(code, 0, stderr);
         };
-        await trivet("api-address", address);
+        await trivet("settings", "set", `api-address=${address}`);
         const { spec } = await lab.kubectl.json<Service>(["get", "service", "kubernetes"]);
         const targets = [joinHostPort(address, 16_443), joinHostPort(spec!.clusterIP!, 443)];
         const clients = [...(await clientsOn("n1", targets)), ...(await clientsOn("n2", targets))];

@@ -173,9 +173,19 @@ describe("addresses in a cluster of three", { skip }, () => {
   });
 
   test("the API gets a virtual IP, which is added to the kubeconfig and the certificate", async () => {
-    assert.match((await exec("n1", "api-address", "10.66.0.203")).stderr, /the load balancer's pool/);
-    assert.match((await exec("n1", "api-address", "10.66.0.255")).stderr, /is not a host address/);
-    assert.match(await trivet("n1", "api-address", apiAddress), /https:\/\/10\.66\.0\.100:16443/);
+    assert.match(
+      (await exec("n1", "settings", "set", "api-address=10.66.0.203")).stderr,
+      /the load balancer's pool/,
+    );
+    assert.match(
+      (await exec("n1", "settings", "set", "api-address=10.66.0.255")).stderr,
+      /is not a host address/,
+    );
+    assert.match(await trivet("n1", "settings", "set", `api-address=${apiAddress}`), /off -> 10\.66\.0\.100/);
+    assert.match(
+      (await exec("n1", "settings", "get", "api-address")).stderr,
+      /https:\/\/10\.66\.0\.100:16443/,
+    );
     assert.match(readFileSync(lab.kubeconfig, "utf8"), /server: https:\/\/10\.66\.0\.100:16443/);
     await lab.kubectl.ok(["get", "nodes"]);
     await lab.kubectl.ok(["--context", "trivet-n3", "get", "nodes"]);
@@ -264,7 +274,7 @@ describe("addresses in a cluster of three", { skip }, () => {
     { skip: skipUnlessSlow },
     async () => {
       await trivet("n1", "disable", "loadbalancer");
-      await trivet("n1", "api-address", "off");
+      await trivet("n1", "settings", "set", "api-address=off");
       await waitForAddresses("web", "");
       for (const { name } of lab.nodes)
         await waitFor(`${name} without addresses`, async () => {
@@ -299,7 +309,7 @@ describe("addresses with dual stack, over encrypted links", { skip: skip || skip
     const addresses = ["fd00:10:66::200", "10.66.0.200"];
     for (const command of [
       ["enable", "loadbalancer", addresses.join()],
-      ["api-address", "fd00:10:66::100"],
+      ["settings", "set", "api-address=fd00:10:66::100"],
     ]) {
       const { code, stderr } = await exec("n1", ...command);
       assert.equal(code, 0, stderr);

@@ -136,7 +136,7 @@ describe("encrypted links", { skip }, () => {
   });
 
   test("nodes can reach the API's virtual IP", async () => {
-    await trivet("n1", "api-address", "10.66.0.100");
+    await trivet("n1", "settings", "set", "api-address=10.66.0.100");
     for (const host of ["n1", "n2", "n3"])
       assert.equal(await shell(host, "curl -sk --max-time 20 https://10.66.0.100:16443/livez"), "ok");
   });

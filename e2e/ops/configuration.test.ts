@@ -169,7 +169,7 @@ taints: [gpu=a100:NoSchedule]
     ]);
     assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "off", ...backups });
-    assert.match(await trivet("n1", "voters"), /^voters: 5 desired/);
+    assert.match(await trivet("n1", "settings", "get", "voters"), /^5$/m);
     assert.deepEqual([await servesTlsName("old.test"), await servesTlsName("api.new.test")], [false, true]);
     assert.equal(processOf("n1"), process);
   });

@@ -49,8 +49,6 @@ const cases: Case[] = [
   { line: "settings set undo-history=30d daily-backups=off voters=5" },
   { line: "settings unset daily-backups mtu", refusal: /with --mtu/ },
   { line: "settings unset undo-history voters --yes" },
-  { line: "settings adopt daily-backup --yes", refusal: /did you mean "daily-backups"/ },
-  { line: "settings adopt daily-backups --yes" },
   { line: `enable ${inputs}/addon --name dns.example`, refusal: /not a valid name/ },
   { line: `enable ${inputs}/addon` },
   { line: "rollback configmap settings --to never", refusal: /never/ },

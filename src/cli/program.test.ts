@@ -48,12 +48,11 @@ function* durations(): Generator<[name: string, read: (text: string) => unknown]
     for (const input of [...command.options, ...command.registeredArguments]) {
       const usage = "flags" in input ? input.flags : input.name();
       if (!/\b(duration|time|timeout|ttl|seconds|ms|days)\b/.test(usage)) continue;
-      const key = settingKeys.find((each) => each === ("flags" in input ? input.name() : path));
+      const key = settingKeys.find((each) => each === input.name());
       yield [
         `${path} ${input.name()}`,
         (text) => {
           if (input.parseArg) return input.parseArg(text, undefined);
-          if (path === "volumes trash") return retentionMs(findSetting("volume-trash").parse(text));
           assert.ok(key, `${path} ${usage} has no duration parser`);
           if (settings[key].configKey) return retentionMs(findSetting(key).parse(text));
           return parseFlagValue<unknown>(settings[key].shape, key, [text]);
@@ -70,7 +69,7 @@ test("every duration accepts units within its range, and bare numbers keep their
     [/^lab drill/, [30, 30, 90, 120, rejected]],
     [/^lab (delay|hollow|up delay)/, [30, 30_000, 90_000, 120_000, 86_400_000]],
     [/undo-history|volume-comparison/, [rejected, rejected, rejected, rejected, 86_400_000]],
-    [/volumes?.trash/, [rejected, 30_000, 90_000, 120_000, 86_400_000]],
+    [/volume-trash/, [rejected, 30_000, 90_000, 120_000, 86_400_000]],
     [/audit-log-maxage/, [30, rejected, rejected, rejected, 1]],
     [/./, [30, 30, 90, 120, 86_400]],
   ];

@@ -40,5 +40,5 @@ export async function isolateTemporaryDirectories(lab: TestLab): Promise<void> {
 
 /** The trash would keep the tests' volumes until the machine's disk, which all nodes share, is nearly full. */
 export async function disableTrash(): Promise<void> {
-  await trivet("volumes", "trash", "off");
+  await trivet("settings", "set", "volume-trash=off");
 }

@@ -107,8 +107,8 @@ describe("undo on a node", { skip }, () => {
     await trivet("backups now");
     await kubectl("delete cm/settings secret/database");
     assert.equal(
-      await trivet("undo-history off --yes"),
-      "undo history is off\nwarning: this removes all undo history on all nodes\n",
+      await trivet("settings set undo-history=off --yes"),
+      "undo-history: 7d -> off\nwarning: this removes all undo history on all nodes\n",
     );
     await trivet("undelete cm/settings secret/database -n shop --from latest --yes");
     assert.equal(await kubectl("get secret database -o jsonpath={.data.password}"), btoa("hunter2"));

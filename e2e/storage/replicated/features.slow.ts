@@ -134,7 +134,7 @@ function commandTests(): void {
   });
 
   scenario("undelete restores the data and the second copy", async (app) => {
-    await trivet("volumes trash 1h");
+    await trivet("settings set volume-trash=1h");
     await app.start();
     const id = await app.volumeId();
     await app.stop();

@@ -72,11 +72,9 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
   },
   settings: {
     "Keep deleted volumes for a week": "set volume-trash=7d",
-    "Show the newer defaults after an upgrade": "adopt",
+    "Tolerate two node failures (needs five nodes)": "set voters=5",
+    "Serve the API at a virtual IP": "set api-address=192.0.2.100",
   },
-  voters: { "Tolerate two node failures (needs five nodes)": "5" },
-  "api-address": { "Serve the API at a virtual IP": "192.0.2.100" },
-  "pod-failover": { "Replace the pods of a failed node within a minute": "1m" },
   drill: { "Stop the leader's datastore for ten seconds": "--outage 10s" },
   encryption: { "Re-encrypt all Secrets with a new key": "rotate" },
   upgrade: {
@@ -106,7 +104,6 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
     "Undo the last change to a ConfigMap": "configmap settings -n shop",
     "Preview rolling a namespace back by two hours": "namespace shop --to 2h --dry-run",
   },
-  "undo-history": { "Keep 30 days of history": "30d" },
   history: { "Show who changed a Deployment": "deployment web -n shop" },
   sql: { "Count objects by kind": '"SELECT kind, count(*) FROM objects GROUP BY kind"' },
   backup: { "Write a backup": "cluster.backup", "Verify the backup": "cluster.backup --verify" },
@@ -125,7 +122,6 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
   },
   recover: { "Show the recovery plan without changing anything": "--dry-run" },
   "volumes adopt": { 'Create a PVC for a volume from "trivet volumes list"': "VOLUME --as shop/data" },
-  "volumes trash": { "Keep deleted volumes for a week": "7d" },
   "volumes purge": { "Empty the trash on all nodes": "--all" },
   devices: {
     "List the devices of all nodes": "",

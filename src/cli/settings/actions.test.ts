@@ -43,7 +43,7 @@ const management: Record<string, object> = {
   },
 };
 
-/** Returns a function that runs a command line, and resolves to its output. The cluster has no settings yet. */
+/** Returns a function that runs a command line, and resolves to its output and remarks. The cluster has no settings yet. */
 async function start(t: TestContext): Promise<(line: string) => Promise<string>> {
   const { dataDir, context, printed } = await stoppedNode(t);
   const backend = new MemoryBackend();
@@ -94,32 +94,13 @@ test("settings change together or not at all, and unset returns to a new cluster
   assert.equal(await trivet("settings list"), before);
 
   await trivet("settings set volume-trash=7d pod-failover=1m");
-  assert.equal(await trivet("settings get pod-failover"), "60s");
-  assert.match(await trivet("volumes trash"), /kept for 7d/);
-  assert.match(await trivet("pod-failover off"), /^pod failover is off.*\n.*existing pods/);
   assert.equal(
+    await trivet("settings get pod-failover"),
+    "60s\nnew pods tolerate an unreachable node for 47 s",
+  );
+  assert.match(await trivet("settings set pod-failover=off"), /for 300 s\nexisting pods keep/);
+  assert.match(
     await trivet("settings unset volume-trash pod-failover"),
-    "volume-trash: 7d -> 24h\npod-failover: off -> 20s",
+    /^volume-trash: 7d -> 24h\n.*keep their expiry\npod-failover: off -> 20s\n/,
   );
-});
-
-test("adopt applies defaults only with --yes, and keeps a chosen value unless it is named", async (t) => {
-  const trivet = await start(t);
-  await trivet("settings set daily-backups=off");
-  const before = await trivet("settings list");
-  assert.match(await trivet("settings adopt"), /^ingress-nginx-rules: off -> on\n.*\n {2}First review/m);
-  await trivet("settings adopt --yes --dry-run");
-  assert.equal(await trivet("settings list"), before);
-
-  await trivet("settings adopt --yes");
-  const { settings } = JSON.parse(await trivet("settings list --format json")) as {
-    settings: Record<string, string>[];
-  };
-  assert.deepEqual(
-    settings.filter((each) => each["value"] !== each["default"]).map(({ name }) => name),
-    ["daily-backups"],
-  );
-  assert.match(await trivet("settings adopt"), /^there is nothing to adopt\n\n.*: daily-backups=off$/m);
-  await trivet("settings adopt daily-backups --yes");
-  assert.equal(await trivet("settings get daily-backups"), "on");
 });

@@ -7,8 +7,9 @@ import { journalDirectory } from "#ops/undo/journal/segments.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { json, printable, table } from "../shared/output.ts";
+import { remarksOn } from "./remarks.ts";
 
-export interface ChangeFlags {
+interface ChangeFlags {
   dataDir: string;
   dryRun?: boolean;
   yes?: boolean;
@@ -31,8 +32,12 @@ export async function listCommand(
   );
 }
 
+/** Prints only the value on stdout, for scripts. */
 export async function getCommand(context: CommandContext, name: string, flags: ChangeFlags): Promise<void> {
-  context.print(printable([findSetting(name).read(await readClusterState(flags.dataDir))]));
+  const setting = findSetting(name);
+  const value = setting.read(await readClusterState(flags.dataDir, [setting]));
+  context.print(printable([value]));
+  for (const line of await remarksOn(flags.dataDir, setting.name, value, false)) context.progress.line(line);
 }
 
 export async function setCommand(
@@ -60,23 +65,6 @@ export async function unsetCommand(
   await changeAndPrint(context, new Map(names.map(findSetting).map((each) => [each, each.initial])), flags);
 }
 
-/** Changes the setting unless `text` is undefined. Returns its previous and its current value. */
-export async function showOrSet(
-  context: CommandContext,
-  name: string,
-  text: string | undefined,
-  flags: ChangeFlags,
-): Promise<{ from: string; to: string }> {
-  const setting = findSetting(name);
-  if (text === undefined) {
-    const value = setting.read(await readClusterState(flags.dataDir));
-    return { from: value, to: value };
-  }
-  const [change] = await planAndConfirm(context, new Map([[setting, setting.parse(text)]]), flags);
-  await change!.apply();
-  return change!;
-}
-
 async function changeAndPrint(
   context: CommandContext,
   values: ReadonlyMap<LiveSetting, string>,
@@ -86,6 +74,8 @@ async function changeAndPrint(
     const { name, from, to } = change;
     if (!flags.dryRun) await change.apply();
     context.print(printable([`${name}: ${from === to ? `${to} (unchanged)` : `${from} -> ${to}`}`]));
+    if (!flags.dryRun)
+      for (const line of await remarksOn(flags.dataDir, name, to, from !== to)) context.progress.line(line);
   }
   if (flags.dryRun) context.print("nothing was changed (--dry-run)");
 }
@@ -104,7 +94,7 @@ async function planAndConfirm(
 }
 
 /** Asks before a retention that discards history. The journal knows its retention even if the key is lost. */
-export async function confirmUndoHistory(
+async function confirmUndoHistory(
   { progress }: Pick<CommandContext, "progress">,
   retention: string,
   { dataDir, dryRun, yes }: ChangeFlags,

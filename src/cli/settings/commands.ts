@@ -1,4 +1,4 @@
-/** Declares `trivet settings`, and the commands that are aliases for one setting. */
+/** Declares `trivet settings`. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
 import { dataDir, formatOption } from "../shared/flags.ts";
@@ -19,22 +19,10 @@ export function addSettingsCommands(program: Command, context: CommandContext): 
   changeFlags(settings.command("unset <name...>"))
     .description("return settings to the defaults of a new cluster")
     .action(async (names, flags) => (await actions()).unsetCommand(context, names, flags));
-  changeFlags(settings.command("adopt [name...]"), "apply the defaults")
-    .description("show the newer defaults that this cluster lacks, and apply them with --yes")
-    .action(async (names, flags) => (await import("./adopt.ts")).adoptCommand(context, names, flags));
-
-  const aliases = () => import("./aliases.ts");
-  dataDir(program.command("voters [count]"))
-    .description("show or set the number of datastore voters: 3, 5 or 7")
-    .action(async (count, flags) => (await aliases()).votersCommand(context, count, flags));
-  dataDir(program.command("pod-failover [duration]"))
-    .description('show or set how soon the pods of a failed node are replaced: 20s, 2m, or "off"')
-    .action(async (duration, flags) => (await aliases()).podFailoverCommand(context, duration, flags));
-  dataDir(program.command("api-address [address]"))
-    .description('show or set the virtual IP of the API server: an address, or "off"')
-    .action(async (address, flags) => (await aliases()).apiAddressCommand(context, address, flags));
 }
 
-function changeFlags(command: Command, yes = "do not ask before discarding undo history"): Command {
-  return dataDir(command).option("--dry-run", "make the checks, and change nothing").option("--yes", yes);
+function changeFlags(command: Command): Command {
+  return dataDir(command)
+    .option("--dry-run", "make the checks, and change nothing")
+    .option("--yes", "do not ask before discarding undo history");
 }

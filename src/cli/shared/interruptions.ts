@@ -19,8 +19,8 @@ export const interruptions: Readonly<Record<string, string>> = {
   [`the cluster completes a removal or key rotation that has begun; ${repeat}`]:
     "remove-node, rotate-keys, microk8s remove-node",
   [`the cluster keeps applying the changes that it has received; ${repeat}`]:
-    "enable, disable, demo, settings set, settings unset, settings adopt, voters, api-address, pod-failover, undo-history, " +
-    "volumes trash, volumes adopt, volumes move, volumes compare, volumes resolve, volumes promote, backups schedule, " +
+    "enable, disable, demo, settings set, settings unset, " +
+    "volumes adopt, volumes move, volumes compare, volumes resolve, volumes promote, backups schedule, " +
     "images load, lab load, images setup-tilt, images import, images share, images approve, registry gc, registry move, users revoke, token revoke, " +
     "microk8s enable, microk8s disable, microk8s images import",
   [`the work does not continue without this command, and may be partly done; ${repeat}`]:

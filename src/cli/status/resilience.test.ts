@@ -17,7 +17,7 @@ function createRisks(type: Risk["type"], length: number): Risk[] {
 
 test("a single node prints one risk line, and the upstream failover time comes with a hint", () => {
   assert.deepEqual(resilienceLines({ ...healthy, nodes: 1, podFailoverSeconds: null }), [
-    `pod failover: 300 s, Kubernetes' default (shorten it with "trivet pod-failover 20s")`,
+    `pod failover: 300 s, Kubernetes' default (shorten it with "trivet settings set pod-failover=20s")`,
     "if this node fails: all pods stop, because there is no other node to run them",
   ]);
 });

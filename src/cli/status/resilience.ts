@@ -21,8 +21,8 @@ export function resilienceLines(report: Resilience): string[] {
 
 function failoverLine({ podFailoverSeconds: seconds }: ResilienceReport): string {
   return seconds === null
-    ? `pod failover: 300 s, Kubernetes' default (shorten it with "trivet pod-failover 20s")`
-    : `pod failover: ${seconds} s (change it with "trivet pod-failover TIME")`;
+    ? `pod failover: 300 s, Kubernetes' default (shorten it with "trivet settings set pod-failover=20s")`
+    : `pod failover: ${seconds} s (change it with "trivet settings set pod-failover=TIME")`;
 }
 
 function fencingLines({ nodes, fencing: { enabled, notReady } }: ResilienceReport): string[] {

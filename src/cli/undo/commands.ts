@@ -1,4 +1,4 @@
-/** Declares `trivet undelete`, `rollback` and `undo-history`. */
+/** Declares `trivet undelete` and `rollback`. */
 import type { Command } from "commander";
 import { Option } from "commander";
 import type { CommandContext } from "../shared/context.ts";
@@ -32,15 +32,6 @@ export function addUndoCommands(program: Command, context: CommandContext): void
     .option("--force", "delete and recreate an object if an immutable field differs")
 
     .action(async (args, flags) => (await import("./undo.ts")).undoCommand(context, "rollback", args, flags));
-  dataDir(
-    program
-      .command("undo-history [duration]")
-      .description('show or set how long history is kept for undelete and rollback: 12h, 30d, or "off"'),
-  )
-    .option("--yes", "do not ask for confirmation before discarding history")
-    .action(async (duration, flags) =>
-      (await import("./retention.ts")).undoHistoryCommand(context, duration, flags),
-    );
 }
 
 function undoFlags(command: Command, [primary, alias]: [string, string]): Command {

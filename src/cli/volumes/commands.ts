@@ -20,11 +20,6 @@ export function addVolumeCommands(program: Command, context: CommandContext): vo
     .description("delete the data of an orphaned volume or snapshot")
     .option("--yes", "do not ask for confirmation")
     .action(async (name, flags) => (await actions()).remove(context, name, flags));
-  dataDir(volumes.command("trash [duration]"))
-    .description('show or set how long deleted volumes are kept for undelete: 12h, 7d, or "off"')
-    .action(async (duration, flags) =>
-      (await import("../settings/aliases.ts")).volumeTrashCommand(context, duration, flags),
-    );
   dataDir(volumes.command("purge [volume]"))
     .description("permanently delete a volume that is in the trash")
     .option("--all", "purge all volumes in the trash")

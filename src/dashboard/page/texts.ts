@@ -367,7 +367,7 @@ export const texts = {
 
   history: {
     title: "History",
-    off: 'The undo history is disabled. To enable it, run "trivet undo-history 7d".',
+    off: 'The undo history is disabled. To enable it, run "trivet settings set undo-history=7d".',
     slider: "Point in time",
     now: "Now",
     before: (time: string, age: string) => `Just before ${time}, ${age} ago`,

@@ -105,6 +105,7 @@ function diagnoseToleration({ metadata: { name }, spec }: Pod): Diagnosis {
     return { cause: `${cause} without a limit`, remedy: "Set tolerationSeconds in its toleration." };
   return {
     cause: `${cause} for ${toleration.tolerationSeconds} s`,
-    remedy: "Raise --timeout, or shorten the toleration: `trivet pod-failover` sets it for new pods.",
+    remedy:
+      "Raise --timeout, or shorten the toleration: `trivet settings set pod-failover=TIME` sets it for new pods.",
   };
 }

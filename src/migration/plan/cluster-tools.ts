@@ -11,7 +11,7 @@ const tools = [
     cause:
       "kube-vip stops with the source's applications, and competes with Trivet's load balancer afterwards.",
     remedy:
-      "Use a node's own address in the kubeconfigs of the migration and of the source's nodes. Afterwards, replace kube-vip with \"trivet api-address\" and a load balancer pool.",
+      "Use a node's own address in the kubeconfigs of the migration and of the source's nodes. Afterwards, replace kube-vip with the settings api-address and load-balancer-pool.",
   },
   {
     images: /\/system-upgrade-controller($|[:@])/,

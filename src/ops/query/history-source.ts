@@ -33,7 +33,7 @@ export async function loadJournalHistory(dataDir: string): Promise<HistorySource
   const journal = await currentJournal(dataDir);
   if (journal === undefined)
     throw new Error(
-      'undo history is off: use --from BACKUP, and enable history with "trivet undo-history 7d"',
+      'undo history is off: use --from BACKUP, and enable history with "trivet settings set undo-history=7d"',
     );
   return {
     journal,

@@ -61,7 +61,7 @@ export async function readVersions(
   );
   if (rows.length === 0 && changes.length === 0)
     throw new Error(
-      `no history found for ${kind} "${name}" in namespace ${namespace}: select another namespace with -n, or check the retention with "trivet undo-history"`,
+      `no history found for ${kind} "${name}" in namespace ${namespace}: select another namespace with -n, or check the retention with "trivet settings get undo-history"`,
     );
   // A compaction keeps an object's current version, but not its time.
   const journalTimes = new Map(changes.map(({ revision, timeMs }) => [revision, formatTime(timeMs)]));

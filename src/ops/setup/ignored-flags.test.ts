@@ -30,7 +30,7 @@ test("each flag that an existing node ignores produces a warning with a hint", (
   assert.deepEqual(lines, [
     '--address is ignored: the current value is 10.0.0.1; use "trivet restart --address"',
     "--failure-domain is ignored: the current value is empty; the flag applies only to a new node",
-    '--voters is ignored: the cluster already exists; use "trivet voters 7"',
+    '--voters is ignored: the cluster already exists; use "trivet settings set voters=7"',
     "--datastore is ignored: an existing cluster cannot change its datastore",
   ]);
 });

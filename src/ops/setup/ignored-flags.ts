@@ -46,10 +46,10 @@ export function ignoredFlagWarnings(
   });
   const { voters, "pod-failover": time } = flags;
   if (voters !== undefined && voters !== (identity.settings.voters ?? settings.voters.default))
-    lines.push(`--voters is ignored: the cluster already exists; use "trivet voters ${voters}"`);
+    lines.push(`--voters is ignored: the cluster already exists; use "trivet settings set voters=${voters}"`);
   if (time !== undefined)
     lines.push(
-      `--pod-failover is ignored: the cluster already exists; use "trivet pod-failover ${time === "off" ? time : `${time}s`}"`,
+      `--pod-failover is ignored: the cluster already exists; use "trivet settings set pod-failover=${time === "off" ? time : `${time}s`}"`,
     );
   if (datastore && !canCorrectDatastore(identity) && !equalJson(datastore, identity.settings.datastore))
     lines.push("--datastore is ignored: an existing cluster cannot change its datastore");

@@ -112,7 +112,9 @@ export function reportDeletions(timeline: Timeline, selection: Selection): Delet
 
 export function describeHistoryRange({ start, retention }: Journal, nowMs: number): string {
   const advice =
-    retention === undefined ? '; "trivet undo-history 7d" keeps a week of history from now on' : "";
+    retention === undefined
+      ? '; "trivet settings set undo-history=7d" keeps a week of history from now on'
+      : "";
   return `history reaches back to ${formatTime(start.timeMs)} (${formatAgo(start.timeMs, nowMs)}, revision ${start.revision}${advice})`;
 }
 

@@ -1,10 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { defaultAddons } from "#kube/contracts/addons.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { ConfigData, ConfigKey } from "#kube/contracts/config-key.ts";
 import { hostTimeZone } from "#lib/host/time-zone.ts";
-import { adoptableNames, newerDefaults } from "./newer-defaults.ts";
 import { type ClusterState, findSetting, liveSettings } from "./settings.ts";
 
 const declared = Object.values<ConfigKey>(clusterSettings);
@@ -16,8 +14,8 @@ const newData: ConfigData = {
   "cronjob-time-zone": hostTimeZone(),
 };
 
-function cluster(data: ConfigData, enabled: readonly string[] = defaultAddons): ClusterState {
-  return { data, status: { addons: { enabled }, highAvailability: { voterTarget: 3 } } } as ClusterState;
+function cluster(data: ConfigData): ClusterState {
+  return { data, status: { highAvailability: { voterTarget: 3 } } } as ClusterState;
 }
 
 test("every declared key is a setting, whose default can be set and is the value in a new cluster", () => {
@@ -37,27 +35,4 @@ test("values are accepted as in config.yaml, and another name gets advice", () =
   assert.throws(() => findSetting("mtu"), /with --mtu/);
   assert.throws(() => findSetting("ingress"), /is an add-on/);
   assert.throws(() => findSetting("constructor"), /unknown setting/);
-});
-
-test("the oldest cluster lacks every default, and a new cluster none", () => {
-  assert.deepEqual(newerDefaults(cluster(newData), true), []);
-  const lacking = newerDefaults(cluster({ "cronjob-time-zone": hostTimeZone() }, []), false);
-  const keys = declared.filter(({ initial }) => initial !== undefined).map(({ key }) => key);
-  const names = lacking.filter(({ isChosen }) => !isChosen).map(({ name }) => name);
-  assert.deepEqual(names.toSorted(), [...keys, ...defaultAddons, "encryption", "pod-failover"].sort());
-  assert.ok(names.every((name) => adoptableNames.includes(name)));
-  assert.equal(names.at(-1), "huge-page-limits", "an interrupted adoption must not look like a choice");
-});
-
-test("what an administrator has turned off counts as chosen", () => {
-  const { podFailoverSeconds: _, "vxlan-filter": _filter, ...data } = newData;
-  const enabled = defaultAddons.filter((name) => name !== "loadbalancer");
-  const lacking = newerDefaults(cluster({ ...data, "daily-backups": "off" }, enabled), false);
-  assert.deepEqual(Object.fromEntries(lacking.map(({ name, isChosen }) => [name, isChosen])), {
-    loadbalancer: true,
-    encryption: true,
-    "daily-backups": true,
-    "pod-failover": true,
-    "vxlan-filter": false,
-  });
 });

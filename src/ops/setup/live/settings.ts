@@ -1,5 +1,5 @@
 /**
- * Reads and changes the cluster-wide settings of a running cluster, for `trivet settings` and its aliases. Values are
+ * Reads and changes the cluster-wide settings of a running cluster, for `trivet settings`. Values are
  * text, as a user types them.
  */
 import { hostTimeZone } from "#lib/host/time-zone.ts";
@@ -105,9 +105,11 @@ export function findSetting(name: string): LiveSetting {
   throw new Error(`unknown setting "${name}"${didYouMean(name, names) || ': see "trivet settings list"'}`);
 }
 
-export async function readClusterState(dataDir: string): Promise<ClusterState> {
+/** Reads what `needed` depends on. The number of voters is also available without a quorum. */
+export async function readClusterState(dataDir: string, needed = liveSettings): Promise<ClusterState> {
   const status = await readStatus(dataDir);
-  return { dataDir, status, data: await withAdminClient(dataDir, readSettingsData) };
+  const needsData = needed.some(({ configKey }) => configKey !== undefined);
+  return { dataDir, status, data: needsData ? await withAdminClient(dataDir, readSettingsData) : {} };
 }
 
 /** Checks all values before any is written. They must come from `parse`. */
