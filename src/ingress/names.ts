@@ -3,10 +3,7 @@
 /** The name of the built-in IngressClass and GatewayClass. */
 export const className = "trivet";
 export const controllerName = "trivet.dev/ingress";
-/**
- * The controller of the compatibility class `traefik`. A node of capability 2 ignores Traefik's middlewares, which may be
- * authentication, so it must not recognize that class in a mixed cluster or after a rollback.
- */
+/** The controller of the compatibility class `traefik`. */
 export const traefikControllerName = "trivet.dev/ingress-traefik";
 
 /** Names both the add-on's Service and its settings ConfigMap. Nodes run a proxy while the Service exists. */

@@ -26,7 +26,7 @@ export async function waitUntilReconciled(
   const deadlineMs = performance.now() + timeoutMs;
   const retryHint = `(the cluster keeps retrying; see "trivet addons")`;
   let lastErrorFreeMs = performance.now();
-  let waitsFor = "a leader that runs this release to apply the change";
+  let waitsFor = "the leader to apply the change";
   do {
     await delay(pollIntervalMs);
     const secret = await readSecret(client, name).catch((error: unknown) => {

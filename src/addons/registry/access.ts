@@ -47,7 +47,7 @@ export function authenticate(
   for (const user of ["push", "pull"] as const)
     if (passwords[user] !== "" && constantTimeEqual(login, `${user}:${passwords[user]}`)) return user;
   const node = certificate && trivetNodeOfCertificate(certificate);
-  // Before capability 3, nodes were removed without revoking their certificates.
+  // The certificate of a removed node may never have been revoked.
   return node !== undefined && accounts.hasNode(node) ? "pull" : undefined;
 }
 

@@ -6,7 +6,7 @@ import * as v from "valibot";
 import { NotRunningError } from "#lib/base/errors.ts";
 import type { Schema } from "#lib/base/validate.ts";
 import type { CollectedGarbage, RegistryTag } from "#kube/contracts/registry.ts";
-import { isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
+import { queryManagement } from "#ops/admin-client/management-client.ts";
 import { requireControlPlane } from "#ops/admin-client/node-access.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 
@@ -51,9 +51,8 @@ export async function purgeRegistry(dataDir: string): Promise<void> {
     try {
       if (apiAddress !== "") await call(v.unknown(), dataDir, "purge", [apiAddress]);
     } catch (error) {
-      if (error instanceof NotRunningError) unreachable.push(name);
-      // A release without the route has no images either.
-      else if (!isUnknownRoute(error)) throw error;
+      if (!(error instanceof NotRunningError)) throw error;
+      unreachable.push(name);
     }
   }
   if (unreachable.length > 0)

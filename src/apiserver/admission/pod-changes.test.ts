@@ -90,8 +90,8 @@ test("a PVC that changes its VolumeAttributesClass is charged in full to the new
   assert.match((await change("gold")).message, /requested: requests.storage=2Gi/);
 });
 
-test("baseline rejects hosts in probes, and trusts a user namespace only if no kubelet would ignore it", async (t) => {
-  const { create, send } = await start(t, { "pod-security.kubernetes.io/enforce": "baseline" });
+test("baseline rejects hosts in probes, and an unmasked /proc outside a user namespace", async (t) => {
+  const { create } = await start(t, { "pod-security.kubernetes.io/enforce": "baseline" });
   const probing = { ...containerWithCpu("1"), livenessProbe: { tcpSocket: { host: "db", port: 1 } } };
   assert.match(
     (await create("pods", "p", { containers: [probing] })).message,
@@ -102,6 +102,5 @@ test("baseline rejects hosts in probes, and trusts a user namespace only if no k
     containers: [{ ...containerWithCpu("1"), securityContext: { procMount: "Unmasked" } }],
   };
   assert.equal((await create("pods", "p", spec)).kind, "Pod");
-  await send("PATCH", "/api/v1/nodes/n/status", { status: { nodeInfo: { kubeletVersion: "v1.32.0" } } });
-  assert.match((await create("pods", "q", spec)).message, /violates PodSecurity .*procMount/);
+  assert.match((await create("pods", "q", { ...spec, hostUsers: true })).message, /procMount/);
 });

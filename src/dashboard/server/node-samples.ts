@@ -7,10 +7,7 @@ import { isReady } from "#kube/kinds/readiness.ts";
 import { forEachConcurrently } from "#ops/undo/object-client.ts";
 import type { Sample } from "./metrics-ring.ts";
 
-/**
- * The full summary would make each kubelet query its runtime and walk its volumes. Earlier releases support only the
- * first parameter.
- */
+/** The full summary would make each kubelet query its runtime and walk its volumes. An upstream kubelet knows only the first parameter. */
 const countersOnly = "only_cpu_and_memory=true&only_counters=true";
 
 /**

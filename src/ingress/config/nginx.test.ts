@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { defaultHeaderLimits } from "../plan/model.ts";
 import type { Frame, Port } from "../plan/model.ts";
 import { renderNginxConfig } from "./nginx.ts";
 
@@ -9,7 +10,7 @@ function render(port: Partial<Port>, profiles: Frame["profiles"] = {}, hasIpv6 =
   const ports = [{ port: 80, isTls: false, takesH2c: false, streams: [], httpsHostnames: [], ...port }];
   const program = { modules: "m", scripts: "s", libraries: "l" };
   return renderNginxConfig(
-    { ports, profiles },
+    { ports, profiles, headerLimits: defaultHeaderLimits },
     { program, prefaceScript: "p.js", workers: 2, openFilesMax: 1024, hasIpv6 },
   );
 }

@@ -35,7 +35,7 @@ export function tableFileOf(configId: string): string {
 const ciphers = "ECDHE+AESGCM:ECDHE+CHACHA20";
 
 export function renderNginxConfig(frame: Frame, host: NginxHost): string {
-  const { ports, profiles, headerLimits = defaultHeaderLimits } = frame;
+  const { ports, profiles, headerLimits } = frame;
   const { program, workers, openFilesMax, hasIpv6 } = host;
   const prereadPorts = ports.filter(needsPreread);
   const modules = [

@@ -98,7 +98,6 @@ function rewriteTo(target: string): Filter {
  */
 function headerBytesOf(annotations: Annotations): number | undefined {
   const bytes = annotations.bytes("proxy-buffer-size") ?? 0;
-  // This is the default of proxies before capability 4, which may serve the same table.
   if (bytes <= 16 << 10) return undefined;
   return bytes <= 64 << 10 ? 64 << 10 : 256 << 10;
 }

@@ -23,8 +23,7 @@ export type Table = ReadonlyMap<string, string>;
 export interface Frame {
   ports: Port[];
   profiles: Record<string, Profile>;
-  /** Absent in the tables of leaders before capability 4. */
-  headerLimits?: HeaderLimits;
+  headerLimits: HeaderLimits;
 }
 
 export interface HeaderLimits {

@@ -61,10 +61,7 @@ export function unfencedNodes(all: readonly Node[]): UnfencedNode[] {
       return [{ node, reason: "Fenced", message: "fenced, and out of service until it is back" }];
     const condition = status?.conditions?.find(({ type }) => type === fencingCondition);
     if (condition?.status === "True") return [];
-    const {
-      reason = fencingNotReported,
-      message = "fencing status not reported yet; update the node if it runs an older release",
-    } = condition ?? {};
+    const { reason = fencingNotReported, message = "fencing status not reported yet" } = condition ?? {};
     return [{ node, reason, message }];
   });
 }

@@ -75,7 +75,7 @@ export function sourceRangesOf(service: Pick<Service, "metadata" | "spec" | "sta
   return ranges.length === 0 ? [] : [...ranges, ...["0.0.0.0/32", "::/128"].filter(isFamilyMissing)];
 }
 
-/** Returns undefined if the offer is malformed or missing. Nodes that run an earlier release publish none. */
+/** Returns undefined if the offer is malformed or missing. */
 export function offerOf({ metadata }: KubeObject): Offer | undefined {
   let value: unknown;
   try {

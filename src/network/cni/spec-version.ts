@@ -5,7 +5,6 @@ import { parseJson } from "#lib/base/validate.ts";
 import { findCniPlugins } from "#lib/host/paths.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
 
-/** Nodes before capability 4 can restore a pod's host ports only from a result in this version. */
 const preferred = "1.0.0";
 export const oldestSpecVersion = "0.4.0";
 const replySchema = v.object({ supportedVersions: v.array(v.string()) });

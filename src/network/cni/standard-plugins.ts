@@ -20,7 +20,7 @@ export const standardCniDirectories = { cniConfDir: "/etc/cni/net.d", cniBinDir:
 export type CniDirectories = typeof standardCniDirectories;
 
 export interface StandardPluginsOptions {
-  /** Lists the names of the copies, as at capability 3. The details are in the same path with ".json". */
+  /** Lists the names of the copies. The details are in the same path with ".json". */
   recordPath: string;
   /** False with an external network, whose installer decides which versions it needs. */
   replacesOutdated?: boolean;
@@ -86,7 +86,7 @@ export class StandardPlugins {
       if (stamp !== undefined && stamp === recorded?.copy) {
         if (recorded.source === sourceStampOf(source)) continue;
       } else if (stamp !== undefined) {
-        // Earlier releases and interrupted runs leave copies without a stamp.
+        // An interrupted run leaves copies without a stamp.
         const isCopy = names.includes(name) && lstatSync(path).size === statSync(source).size;
         if (!isCopy && !(await this.#isOutdated(path, source))) continue;
         if (!isCopy) outdated.push(path);

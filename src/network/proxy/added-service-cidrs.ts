@@ -1,7 +1,4 @@
-/**
- * Watches the ServiceCIDRs that were added after the cluster was created. Nothing waits for this informer to sync,
- * because an API server of capability 1 has no ServiceCIDRs.
- */
+/** Watches the ServiceCIDRs that were added after the cluster was created. */
 import { equalJson } from "#lib/base/json.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";

@@ -53,10 +53,7 @@ export interface Reference extends Handle {
 
 export interface ClusterInventory {
   entries: VolumeEntry[];
-  /**
-   * The nodes that could not be queried. `isExpected` is true if the node is not ready, or runs a release that cannot
-   * list its volumes.
-   */
+  /** The nodes that could not be queried. `isExpected` is true if the node is not ready, or does not run Trivet's kubelet. */
   unchecked: { node: string; reason: string; isExpected: boolean }[];
 }
 
@@ -150,7 +147,7 @@ async function queryNode(client: Client, node: Node): Promise<NodeResult> {
   } catch (error) {
     if (!(error instanceof StatusError)) throw error;
     return error.code === 404
-      ? { reason: "the node's release cannot list its volumes", isExpected: true }
+      ? { reason: "the node's kubelet cannot list its volumes", isExpected: true }
       : { reason: error.message, isExpected: false };
   }
 }

@@ -30,8 +30,7 @@ export function localVolumeTrash(client: Client): VolumeTrash {
 
 /** Resolves with whether the node has the data. If so, the node will not purge it. */
 export async function takeOutOfTrash(client: Client, { node, id }: Handle): Promise<boolean> {
-  // Nodes before capability 3 lack this call, and never purge.
-  await callNodeUntilDone(client, node, "untrash", { id }).catch(ignoreReasons("NotFound"));
+  await callNodeUntilDone(client, node, "untrash", { id });
   return (await callNodeUntilDone(client, node, "inspect", { id })) !== null;
 }
 

@@ -5,7 +5,7 @@
  *
  * The plugin also validates a namespace's labels, and lists the existing pods that violate a new, stricter level.
  */
-import type { Node, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type { PodSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { deepEqual } from "#kube/kinds/equality.ts";
 import { invalidError } from "#kube/kinds/field-error.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -58,7 +58,7 @@ function checkPod(registry: ResourceRegistry, request: AdmissionRequest, pod: Ku
     isPrivileged ? "privileged:latest" : formatLevel(enforce),
   );
   if (isPrivileged) return;
-  const view = podViewOf(pod.metadata, effectiveSpec(registry, pod["spec"] as PodSpec));
+  const view = podViewOf(pod.metadata, pod["spec"] as PodSpec);
   const violations = violationsOf(view, enforce);
   if (violations.length > 0) {
     audit(view, policy.audit, request);
@@ -94,14 +94,6 @@ function wouldViolate(view: PodView, level: LevelVersion): string | undefined {
   const violations = violationsOf(view, level);
   if (violations.length === 0) return undefined;
   return `would violate PodSecurity "${formatLevel(level)}": ${formatViolations(violations)}`;
-}
-
-/** A 1.32 kubelet ignores `hostUsers`, so user namespaces relax no checks while the cluster has such a kubelet. */
-function effectiveSpec(registry: ResourceRegistry, spec: PodSpec): PodSpec {
-  if (spec.hostUsers !== false) return spec;
-  const nodes = registry.builtIn("", "nodes").stored?.cache.list("") ?? [];
-  const versions = nodes.map((each) => (each.decode() as Node).status?.nodeInfo?.kubeletVersion);
-  return versions.some((each) => each?.startsWith("v1.32.")) ? { ...spec, hostUsers: true } : spec;
 }
 
 /** Returns true if an update changes containers, images or AppArmor annotations. Other updates are not checked. */

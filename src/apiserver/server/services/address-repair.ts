@@ -1,6 +1,6 @@
 /**
  * Keeps IPAddress objects consistent with Services. Both are written in one transaction, but they diverge if a client
- * edits an IPAddress or a server of capability 1 writes the Service.
+ * edits or deletes an IPAddress.
  *
  * Every server runs the repair. This is safe because its caches show both kinds at the same revision, and a repair
  * transaction fails if its inputs have changed.

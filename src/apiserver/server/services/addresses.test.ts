@@ -1,4 +1,4 @@
-/** Tests cluster IP allocation with several ServiceCIDRs, and alongside a simulated server of release 0.1.0. */
+/** Tests cluster IP allocation with several ServiceCIDRs, and the repair of IPAddresses. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
@@ -129,11 +129,11 @@ test("an IPAddress is repaired after a deletion or an edit, and is released for 
   assert.equal(await parentOf("10.96.0.9"), undefined);
 });
 
-test("Services created by 0.1.0 keep their IPs and get IPAddresses", async (t) => {
+test("stored Services without an IPAddress keep their IPs and get one", async (t) => {
   const backend = new MemoryBackend();
-  await oldServer(backend).create("before", "10.96.0.011", "10.96.0.11");
+  await directly(backend).create("before", "10.96.0.011", "10.96.0.11");
   const { send, create, parentOf, advance } = await start(t, backend);
-  await oldServer(backend).create("beside", "10.96.0.12");
+  await directly(backend).create("beside", "10.96.0.12");
   for (const address of ["10.96.0.11", "10.96.0.12"])
     assert.match(await create("new", address), /already allocated/);
   await advance(1000);
@@ -144,30 +144,28 @@ test("Services created by 0.1.0 keep their IPs and get IPAddresses", async (t) =
   assert.equal(await backend.readRevision(), revision);
 });
 
-test("0.1.0 cannot allocate an IP that this release has allocated, until it is released", async (t) => {
+test("an IP stays reserved for as long as its Service exists", async (t) => {
   const backend = new MemoryBackend();
   const { send, create } = await start(t, backend);
-  const address = await create("new");
-  assert.equal(await oldServer(backend).create("old", address), false);
-  await send("DELETE", `${services}/new`);
-  assert.equal(await oldServer(backend).create("old", address), true);
+  const address = await create("first");
+  assert.equal(await directly(backend).create("second", address), false);
+  await send("DELETE", `${services}/first`);
+  assert.equal(await directly(backend).create("second", address), true);
 });
 
-test("an IPAddress leaked by 0.1.0 does not block allocation and is removed", async (t) => {
+test("a leaked IPAddress blocks its IP until it is removed", async (t) => {
   const backend = new MemoryBackend();
   const { send, create, parentOf, advance } = await start(t, backend);
   await send("POST", addresses, {
     metadata: { name: "10.96.0.7" },
     spec: { parentRef: { resource: "doors", name: "door" } },
   });
-  for (const address of ["10.96.0.8", "10.96.0.9"]) {
-    await create("gone", address);
-    await oldServer(backend).delete("gone", address);
-  }
-  assert.equal(await create("next", "10.96.0.8"), "10.96.0.8");
+  await create("gone", "10.96.0.8");
+  await directly(backend).delete("gone", "10.96.0.8");
+  assert.match(await create("next", "10.96.0.8"), /already allocated/);
   await advance(70_000);
-  const parents = await Promise.all(["10.96.0.7", "10.96.0.8", "10.96.0.9"].map(parentOf));
-  assert.deepEqual(parents, ["door", "next", undefined]);
+  assert.equal(await parentOf("10.96.0.7"), "door");
+  assert.equal(await create("next", "10.96.0.8"), "10.96.0.8");
 });
 
 async function start(t: TestContext, backend: MemoryBackend, serviceCidr = "10.96.0.0/16") {
@@ -192,8 +190,8 @@ async function start(t: TestContext, backend: MemoryBackend, serviceCidr = "10.9
   };
 }
 
-/** Simulates the transactions of a 0.1.0 server. */
-function oldServer(backend: MemoryBackend) {
+/** Writes Services and their reservations to the datastore, without IPAddresses. */
+function directly(backend: MemoryBackend) {
   const keysOf = (name: string, address: string): [string, string] => [
     `/registry/services/specs/default/${name}`,
     `/registry/trivet/serviceips/${address}`,

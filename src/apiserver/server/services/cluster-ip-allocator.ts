@@ -2,9 +2,8 @@
  * Allocates cluster IPs, using this server's caches of ServiceCIDRs, IPAddresses and Services. The caches may be stale,
  * so `reserve` turns an allocation into transaction comparisons, and the datastore decides.
  *
- * Each allocated IP has two keys. The IPAddress object is visible to clients, who may delete it. The reservation key is
- * compared by servers of every release, even at capability 1, which has no IPAddresses. It guarantees that no two Services
- * share an IP, whichever server created them.
+ * Each allocated IP has two keys. The IPAddress object is visible to clients, who may delete it. The reservation key
+ * guarantees that no two Services share an IP.
  */
 import type { Compare, Operation } from "#lib/backend/backend.ts";
 import type { Clock, Random } from "#lib/base/ports.ts";
@@ -19,7 +18,7 @@ import {
   parseIp,
   addressBitLength,
 } from "#kube/kinds/ip.ts";
-import { ipAddress, ipAddressOf, isAllocated } from "#kube/kinds/networking/ip-address.ts";
+import { ipAddress, ipAddressOf } from "#kube/kinds/networking/ip-address.ts";
 import {
   type ServiceCidr,
   defaultServiceCidrName,
@@ -35,7 +34,6 @@ import type { Entry } from "#apiserver/registry/cache/entry.ts";
 import { newUid } from "#lib/base/uid.ts";
 import type { Companions, ResourceRegistry, StoredResource } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
-import type { IPAddress } from "#kube/kinds/types/networking-v1.d.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 
 /** A CIDR that is open for allocation, and the comparisons which verify that it still is. */
@@ -172,14 +170,8 @@ export class ClusterIpAllocator {
     return this.#usedIps.has(address);
   }
 
-  /**
-   * An allocator-managed IPAddress without a Service does not block its IP, because servers of capability 1 leave
-   * such objects behind.
-   */
   #isTaken(address: string): boolean {
-    if (this.isUsedByService(address)) return true;
-    const record = this.cachedIpAddress(address);
-    return record !== undefined && !isAllocated(record.decode() as IPAddress);
+    return this.isUsedByService(address) || this.cachedIpAddress(address) !== undefined;
   }
 
   #rangeFor(service: KubeObject, address: string): OpenRange | undefined {
@@ -192,10 +184,7 @@ export class ClusterIpAllocator {
     return this.#defaultBlocks.map((block) => ({ block, compare: [] }));
   }
 
-  /**
-   * The default range comes first, because nodes of every release know it. If its ServiceCIDR is missing, the
-   * configured range is used.
-   */
+  /** The default range comes first. If its ServiceCIDR is missing, the configured range is used. */
   #openRanges(): OpenRange[] {
     const { cache, keyPrefix } = this.#serviceCidrs;
     const first = cache.get(keyPrefix + defaultServiceCidrName);

@@ -90,17 +90,14 @@ test("marks the Lease before any other change, and a new leader resumes from the
   assert.deepEqual(after(0), fenced);
 });
 
-test("ignores a promise that an older release copied, and removes the stale condition", () => {
+test("ignores a promise that a renewal of the Lease copied unchanged", () => {
   const { world, after } = setUp();
-  const status = { conditions: [{ type: "FencingReady", status: "True" }] };
-  world.put(nodes, { ...world.get(nodes, undefined, "n1")!, status });
   world.put(leases, {
     ...world.get(leases, namespace, "n1")!,
     spec: { renewTime: "2026-01-01T00:00:04.000000Z" },
   });
   after(0);
   assert.deepEqual(after(10 * fencedMs), { ...untouched, state: undefined });
-  assert.deepEqual(world.get(nodes, undefined, "n1")?.status.conditions, []);
 });
 
 test("does not fence a node after fencing is disabled", () => {
@@ -141,18 +138,11 @@ test("keeps an out-of-service taint that an administrator added", () => {
   assert.deepEqual(after(0).taints, ["nodeshutdown"]);
 });
 
-test("pod GC keeps a spared pod, and the taint is withheld if an older release may lead", () => {
+test("pod GC keeps a spared pod", () => {
   const { world, after } = setUp();
   const kept = world.get(pods, "default", "kept-0")!;
   world.put(pods, { ...kept, metadata: { ...kept.metadata, deletionTimestamp: "2026-01-01T00:00:00Z" } });
   after(fencedMs);
   world.run(podGarbageCollector(), "default/kept-0");
   assert.deepEqual(after(0), fenced);
-  const mixed = setUp();
-  mixed.world.put(nodes, {
-    metadata: { name: "old", labels: { "node-role.kubernetes.io/control-plane": "" } },
-    spec: {},
-    status: {},
-  });
-  assert.deepEqual(mixed.after(fencedMs), { ...fenced, taints: [] });
 });

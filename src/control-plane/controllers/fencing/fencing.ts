@@ -6,7 +6,6 @@
 import { assert } from "#lib/base/assert.ts";
 import {
   fencingAnnotation,
-  fencingCondition,
   fencingTaint,
   fencingTimes,
   isFencingTaint,
@@ -18,10 +17,9 @@ import type { FencingPromise } from "#kube/contracts/fencing.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import { configMaps, leases, nodes, persistentVolumeClaims, pods } from "#kube/kinds/resources.ts";
 import type { Node, Pod } from "#kube/kinds/resources.ts";
-import { on, record, requeueAfter, self, update, updateStatus } from "../controller.ts";
+import { on, record, requeueAfter, self, update } from "../controller.ts";
 import type { Controller, Plan, View } from "../controller.ts";
 import { forEachIndependently } from "../independently.ts";
-import { notReadyNodeKeys } from "../nodes/node-conditions.ts";
 import type { NodeSignalSource } from "../nodes/node-signals.ts";
 import { isReplaceable, isUnreachable, replacePod } from "./lost-pods.ts";
 import { podOwners } from "./movable.ts";
@@ -43,13 +41,6 @@ export function fencingController(
       on(leases, ({ metadata }) => (metadata.annotations?.[fencingAnnotation] ? [metadata.name] : [])),
       on(pods, nodeOfUniquePod),
       ...copyTriggers,
-      // The taint of another node may have been withheld because this node could lead without fencing support.
-      on(
-        nodes,
-        notReadyNodeKeys,
-        (node, old) =>
-          old !== undefined && mayLeadWithoutFencing(old) && !(node && mayLeadWithoutFencing(node)),
-      ),
     ],
     ...(signals === undefined ? {} : { subscribe: (enqueue) => signals.onChange(enqueue) }),
     reads: [configMaps, persistentVolumeClaims, ...podOwners],
@@ -60,7 +51,6 @@ export function fencingController(
       const promise = lease && readFencingPromise(lease);
       if (node === undefined || lease === undefined || promise === undefined) {
         renewals.forget(key);
-        if (node && lease?.metadata.annotations?.[fencingAnnotation]) yield* removeFencingCondition(node);
         return yield* removeTaint(view, key);
       }
       if (promise.state === "promised") {
@@ -83,7 +73,7 @@ export function fencingController(
           `Node ${key} is fenced: all pods covered by fencing have terminated`,
         );
       }
-      if (promise.state !== "clean") yield* addTaint(view, node, promise, nowMs);
+      if (promise.state !== "clean") yield* addTaint(node, nowMs);
       yield* forEachIndependently(podsToMove(view, key, promise), (pod) => {
         assert(!promise.spared.includes(pod.metadata.uid), "a pod that may still run is never replaced");
         return replacePod(pod, "DeletionByFencing", `Node ${key} is fenced`, nowMs);
@@ -102,11 +92,9 @@ function podsToMove(view: View, nodeName: string, { spared }: FencingPromise): P
     .filter((pod) => mayBeUnique(pod) && !spared.includes(pod.metadata.uid) && isReplaceable(view, pod));
 }
 
-function* addTaint(view: View, node: Node, { spared }: FencingPromise, nowMs: number): Plan {
+function* addTaint(node: Node, nowMs: number): Plan {
   const { taints = [] } = node.spec;
   if (taints.some(({ key }) => key === fencingTaint.key)) return;
-  // The pod GC of an older release would conclude from the taint that the spared pods have terminated too.
-  if (spared.length > 0 && view.list(nodes).some(mayLeadWithoutFencing)) return;
   const taint = { ...fencingTaint, timeAdded: timestamp(nowMs) };
   yield* update(nodes, { ...node, spec: { ...node.spec, taints: [...taints, taint] } });
 }
@@ -116,24 +104,6 @@ function* removeTaint(view: View, nodeName: string): Plan {
   if (node?.spec.taints?.some(isFencingTaint) !== true) return;
   const taints = node.spec.taints.filter((each) => !isFencingTaint(each));
   yield* update(nodes, { ...node, spec: { ...node.spec, taints } });
-}
-
-/** Removes a stale FencingReady condition. After a downgrade, the kubelet copies it unchanged, like the promise. */
-function* removeFencingCondition(node: Node): Plan {
-  const { conditions: all = [] } = node.status;
-  const conditions = all.filter(({ type, status }) => type !== fencingCondition || status !== "True");
-  if (conditions.length < all.length)
-    yield* updateStatus(nodes, { ...node, status: { ...node.status, conditions } });
-}
-
-/**
- * Returns true for a control plane node that may run a release without fencing. This includes a stopped node, which may
- * have restarted with an older release.
- */
-function mayLeadWithoutFencing({ metadata, status }: Node): boolean {
-  if (metadata.labels?.["node-role.kubernetes.io/control-plane"] === undefined) return false;
-  const condition = status.conditions?.find(({ type }) => type === fencingCondition);
-  return condition === undefined || condition.reason === "Stopped";
 }
 
 /** Tracks when this leader saw each node renew its promise, on the monotonic clock. A new leader starts over. */

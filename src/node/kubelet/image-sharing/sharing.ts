@@ -38,8 +38,6 @@ export interface ClusterSpread {
 
 /** A container start waits this long for the catalogue. Containers must also restart while the API is unavailable. */
 const refreshTimeoutMs = 5_000;
-/** An API server of an older release denies access to the catalogue within this time. */
-const firstListTimeoutMs = 1_000;
 
 export class ImageSharing implements SharedImages {
   readonly #context: SharingContext;
@@ -51,10 +49,7 @@ export class ImageSharing implements SharedImages {
 
   constructor(context: SharingContext) {
     this.#context = context;
-    const { client, clock } = context;
-    // Log at debug level: other informers report outages, and a denial by an older API server is expected.
-    const debug = context.logger.debug.bind(context.logger);
-    const logger = { debug, info: debug, warn: debug, error: context.logger.error.bind(context.logger) };
+    const { client, clock, logger } = context;
     const scope = { namespace: catalogueNamespace, fieldSelector: `metadata.name=${catalogueName}` };
     this.#informer = createInformer<ConfigMap>({ client, clock, logger, resource: configMaps, ...scope });
     this.#informer.onChange(() => this.#onCatalogueChange());
@@ -121,7 +116,7 @@ export class ImageSharing implements SharedImages {
         for (const name of [...repoTags, ...repoDigests]) onImage(name);
     } else if (route !== "GET /images/state") throw new StatusError("NotFound", `route ${route} not found`);
     return {
-      isDisabled: this.#isDisabled() || (await this.#isApiTooOld()),
+      isDisabled: this.#isDisabled(),
       catalogue: this.#catalogue,
       refusals: Object.fromEntries(service?.rejections ?? []),
     };
@@ -139,15 +134,6 @@ export class ImageSharing implements SharedImages {
 
   #isDisabled(): boolean {
     return this.#informer.synced && this.#informer.size === 0;
-  }
-
-  async #isApiTooOld(): Promise<boolean> {
-    if (this.#informer.synced) return false;
-    const read = this.#context.client.get(configMaps, catalogueNamespace, catalogueName);
-    const result = await unlessAborted(read, AbortSignal.timeout(firstListTimeoutMs)).catch(
-      (error: unknown) => error,
-    );
-    return result instanceof StatusError && result.code === 403;
   }
 
   #onCatalogueChange(): void {

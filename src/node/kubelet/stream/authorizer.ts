@@ -78,7 +78,7 @@ export class AgentAuthorizer {
         "Forbidden",
         `this path requires the certificate of ${access === "nodes" ? "a node" : access}`,
       );
-    // Before capability 3, nodes were removed without revoking their certificates.
+    // The certificate of a removed node may never have been revoked.
     if (access === "nodes") await this.#client.get(nodes, undefined, caller);
   }
 

@@ -99,7 +99,7 @@ function connectToKubelet(dataDir: string, node: Node): Promise<Duplex> {
       const isRejected = statusCode === 401 || statusCode === 403;
       reject(
         new Error(
-          `node "${name}" ${isRejected ? "rejected this node's certificate" : "runs a release that cannot transfer volume data: upgrade it"}`,
+          `node "${name}" ${isRejected ? "rejected this node's certificate" : `cannot transfer volume data: status ${statusCode}`}`,
         ),
       );
       request.destroy();

@@ -74,7 +74,7 @@ export class Reservations {
     const { tools } = this.#context;
     const image = imageOf(volume);
     const hostFsType = await reflinkFileSystemOf(volume);
-    // Nodes before capability 3 made reflink copies. Overwriting a shared block takes a new block.
+    // Overwriting a block that is shared with a reflink copy takes a new block.
     const sharedBytes =
       hostFsType === "xfs" ? 1024 * Number(await tools.run(["bash", "-c", countShared, "count", image])) : 0;
     const neededBytes = (await holeBytes(volume)) + sharedBytes;

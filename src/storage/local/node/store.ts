@@ -185,7 +185,7 @@ export class VolumeStore {
       // Without overcommit, the volume's size already covers its data.
       if (copyBytes && placement.overcommit > 1) this.#context.copyBytes.set(id, copyBytes);
       await requireUnused(this.#context, placement, id);
-      // A source from capability 2 has no allowance for its file system, so even a copy of the same size has to grow.
+      // If the source has no allowance for its file system, even a copy of the same size has to grow.
       const isSourceShort = source?.fsType !== undefined && source.diskBytes === undefined;
       const grownBytes = isSourceShort ? 0 : (source?.grownBytes ?? sizeBytes);
       const record = {

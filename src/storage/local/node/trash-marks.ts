@@ -1,6 +1,6 @@
 /**
  * Stores the marks of the volumes in the trash, as ID.trash in the storage directory. A volume's own files do not
- * change, so nodes before capability 3 see an ordinary volume, and a mark can be removed on a full disk.
+ * change, so a mark can be removed on a full disk.
  */
 import { readFile, readdir, stat } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -49,10 +49,7 @@ export class TrashMarks {
     removeDurably(this.#pathOf(id));
   }
 
-  /**
-   * Returns the modification time of the volume's directory. Every release changes it when it opens a volume, so it
-   * reveals that a release which ignores marks has used the volume since.
-   */
+  /** Returns the modification time of the volume's directory, which changes when the volume is opened. */
   async stampOf(id: string): Promise<string> {
     return String((await stat(join(this.#directory, id), { bigint: true })).mtimeNs);
   }

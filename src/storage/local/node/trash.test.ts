@@ -67,7 +67,7 @@ test("of a purge and a use, the first one wins", async (t) => {
   assert.deepEqual(files(), []);
 });
 
-test("a volume that release 0.2.0 has used since its deletion is not purged", async (t) => {
+test("a volume that has been opened since its deletion is not purged", async (t) => {
   const { disk, start } = await setUp(t);
   const modifiedMs = () => fs.statSync(join(disk, id)).mtimeMs;
   const beforeMs = modifiedMs();

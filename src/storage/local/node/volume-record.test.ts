@@ -26,19 +26,18 @@ test("a record is read back unchanged, also during an expansion", () => {
     assert.deepEqual(parseRecord(formatRecord(each)), each);
 });
 
-test("release 0.2.0 finds the length of the image in sizeBytes, and its expansions are respected", () => {
-  const stored = JSON.parse(formatRecord(record)) as VolumeRecord;
-  assert.deepEqual([stored.sizeBytes, stored.grownBytes], [116, 116]);
-  const expanded = parseRecord(JSON.stringify({ ...stored, sizeBytes: 200, grownBytes: 200 }));
-  assert.deepEqual([expanded.sizeBytes, expanded.diskBytes], [200, undefined]);
+test("a record with the size of the disk in sizeBytes is migrated", () => {
+  const { diskBytes, ...rest } = record;
+  const usable = { sizeBytes: 100, grownBytes: 50, diskBytes };
+  const stored = { ...rest, enforcement: "replicated", drbdMinor: 0, sizeBytes: 116, grownBytes: 50, usable };
+  assert.deepEqual(parseRecord(JSON.stringify(stored)), { ...record, drbdMinor: 0, grownBytes: 50 });
 });
 
-test("only a copy of a replicated volume is stored with an enforcement that release 0.2.0 does not know", () => {
-  const text = formatRecord({ ...record, drbdMinor: 0 });
-  assert.match(text, /"enforcement": "replicated"/);
-  const { drbdMinor, ...local } = parseRecord(text);
-  assert.deepEqual([drbdMinor, local], [0, record]);
-  assert.match(formatRecord(local), /"enforcement": "image"/);
+test("an expansion that left the usable size behind is respected", () => {
+  const { diskBytes, ...rest } = record;
+  const expanded = { ...rest, sizeBytes: 200, grownBytes: 200 };
+  const usable = { sizeBytes: 100, grownBytes: 100, diskBytes };
+  assert.deepEqual(parseRecord(JSON.stringify({ ...expanded, usable })), expanded);
 });
 
 test("a newer release's fields survive a rewrite", () => {

@@ -53,7 +53,7 @@ export const volumeInfoSchema = v.object({
 });
 export type VolumeInfo = v.InferOutput<typeof volumeInfoSchema>;
 
-/** The access modes of a volume's PVC. A node only records them, for adoption. Nodes before capability 3 do not. */
+/** The access modes of a volume's PVC. A node only records them, for adoption. */
 export const accessModesSchema = v.optional(v.array(v.string()));
 
 /** A volume or a snapshot on a node's disks. */
@@ -81,7 +81,7 @@ const copyTemplateSchema = v.object({
   sizeBytes: v.number(),
   grownBytes: v.number(),
   imageBytes: v.number(),
-  /** These two describe the device, if it is attached. Nodes before capability 4 omit them. */
+  /** These two describe the device, if it is attached. */
   deviceBytes: v.optional(v.number()),
   sectorBytes: v.optional(v.number()),
   fsType: v.optional(v.picklist(["ext4", "xfs"])),
@@ -100,7 +100,6 @@ const sized = { sizeBytes: v.message(v.pipe(v.number(), v.gtValue(0)), "must be 
 /** The node checks the fields as it would the parameters of a StorageClass. */
 const placed = { placement: v.custom<Placement>(isObject) };
 
-/** Nodes before capability 3 respond to these with NotFound. */
 const replicationCalls = {
   /** Fails with the reason if the node cannot store copies. */
   prepareReplication: defineCall({}, v.object({ failureDomain: v.string() })),
@@ -112,12 +111,12 @@ const replicationCalls = {
   unreplicate: defineCall({ ...byId, dropPeer: v.optional(v.boolean()) }, v.null()),
   describeCopy: defineCall(byId, copyTemplateSchema),
   createCopy: defineCall({ ...byId, ...placed, template: copyTemplateSchema }, v.null()),
-  /** Returns checksums for the first of these 4 KiB blocks, or for all. Nodes of capability 3 respond with NotFound. */
+  /** Returns checksums for the first of these 4 KiB blocks, or for all. */
   checksumCopy: defineCall(
     { ...byId, blocks: v.array(v.pipe(v.number(), v.safeInteger(), v.minValue(0))) },
     v.object({ totalBlocks: v.number(), checksums: v.array(v.string()), readError: v.optional(v.string()) }),
   ),
-  /** Fails unless the node has space to expand its copy. Nodes before capability 4 respond with NotFound. */
+  /** Fails unless the node has space to expand its copy. */
   checkGrowth: defineCall({ ...byId, ...sized }, v.null()),
   /** Attaches the secondary's copy again, with this sector size. */
   setSectorSize: defineCall(
@@ -157,13 +156,12 @@ export const storageCalls = {
   open: defineCall(byId, v.pipe(v.string(), v.startsWith("/"))),
   close: defineCall(byId, v.null()),
   inspect: defineCall(byId, v.nullable(volumeInfoSchema)),
-  /** A positive `keepForMs` moves the volume to the trash instead. Nodes before capability 3 ignore that field. */
+  /** A positive `keepForMs` moves the volume to the trash instead. */
   remove: defineCall({ ...byId, keepForMs: v.optional(durationSchema) }, v.null()),
-  /** Takes a volume out of the trash, if it is there. Nodes before capability 3 respond with NotFound. */
+  /** Takes a volume out of the trash, if it is there. */
   untrash: defineCall(byId, v.null()),
   /** Removes a volume only if it is in the trash. */
   purge: defineCall(byId, v.null()),
-  /** Nodes before capability 3 respond with NotFound. */
   inventory: defineCall({}, inventorySchema),
 };
 

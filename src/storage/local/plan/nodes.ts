@@ -17,15 +17,8 @@ export const hostnameLabel = "kubernetes.io/hostname";
 /** The backoff is long, because a full disk or a failed node rarely recovers quickly. */
 export const backoff = { backoffFirstMs: 500, backoffLimitMs: 120_000 };
 
-const featureOfCall: Partial<Record<CallName, string>> = {
-  prepareReplication: "replicated volumes",
-  checksumCopy: "comparing copies",
-};
-
-/** "unreachable" means that the outcome of the call is unknown. `isUnsupported` marks a call that the node's release lacks. */
-export type Outcome<T> = (CallResponse<T> | { state: "unreachable"; message: string }) & {
-  isUnsupported?: true;
-};
+/** "unreachable" means that the outcome of the call is unknown. */
+export type Outcome<T> = CallResponse<T> | { state: "unreachable"; message: string };
 
 /** Requeues the key if the node is still working. */
 export function* callNode<C extends CallName>(
@@ -54,8 +47,7 @@ export function* callNode<C extends CallName>(
     if (error.code === 404)
       return {
         state: "failed",
-        isUnsupported: true,
-        message: `node "${name}" runs a kubelet that does not support ${featureOfCall[call] ?? "local volumes"}`,
+        message: `node "${name}" runs a kubelet that does not support local volumes`,
       };
     return { state: "unreachable", message: `node "${name}": ${error.message}` };
   }

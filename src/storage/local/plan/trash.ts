@@ -37,6 +37,5 @@ export function trashAnnotationsOf(claim: PersistentVolumeClaim): Record<string,
 export function* keepOutOfTrash(view: View, { node, id }: Handle): Plan {
   if (!isNodeReady(view.get(nodes, undefined, node))) return;
   const { state } = yield* callNode(view, node, "untrash", { id });
-  // The call also fails on a node that was rolled back to capability 2, which keeps its trash until it is upgraded again.
   if (state === "unreachable" || state === "failed") yield* requeueAfter(retryMs[state]);
 }

@@ -16,12 +16,9 @@ import type { ClaimedVolume, ProgressOptions } from "./claims.ts";
 
 /** A running comparison continues. */
 export async function requestComparison(client: Client, volume: ClaimedVolume): Promise<void> {
-  const { status } = await updateStatus(client, volume, (old) => ({
+  await updateStatus(client, volume, (old) => ({
     comparison: old.comparison ?? newComparison(old, Date.now()),
   }));
-  // The CRD of an earlier release prunes the field.
-  if (status?.comparison === undefined)
-    throw new Error('the cluster cannot compare copies yet: finish its upgrade with "trivet upgrade"');
 }
 
 /** Resolves with the difference, if there is one. */

@@ -104,7 +104,7 @@ async function rebind(client: Client, volume: ClaimedVolume, node: string, info:
     return bound?.status.phase === "Bound" && !isReplicated(bound);
   }
   if (!(await waitUntil(isBound, wait)))
-    throw new Error("the leader has not bound the local volume; upgrade all nodes");
+    throw new Error('the leader has not bound the local volume: see "trivet status"');
 }
 
 /** Resolves with the nodes that keep their copies, which `trivet status` reports as leftovers. */

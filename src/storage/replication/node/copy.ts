@@ -180,7 +180,7 @@ export class Copy {
       await (await this.drbd()).disconnect();
   }
 
-  /** Capability 3 can leave a device whose sectors are too large for its file system. The protocol attaches it again. */
+  /** A device outlives the process that attached it, and may have sectors too large for its file system. The protocol attaches it again. */
   async detachIfUnmountable(): Promise<void> {
     if (this.#isMountable || !isServing(this.minor)) return;
     const maxBytes = (await maxSectorBytes(this.#volume)) ?? Infinity;

@@ -248,7 +248,7 @@ export class NodeReplication {
     if (!this.hasCopy(id)) await this.loadCopies();
     const reconciler = this.#ensureReconciler();
     const device = await waitUntil(() => this.servingDeviceOf(id), servingWait);
-    // Nodes of capability 3 promoted devices without this setting.
+    // A device outlives the process that promoted it, which may not have made this setting.
     if (device) return requireStableWrites(`/sys/block/${basename(device)}`);
     const status = reconciler.statusOf(id);
     const reason = status

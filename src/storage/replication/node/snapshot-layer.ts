@@ -46,7 +46,7 @@ export class SnapshotLayer implements SnapshotSource {
     }
   }
 
-  /** Finds the layer below a DRBD device. Nodes of capability 3 attach devices without one. */
+  /** Finds the layer below a DRBD device, if the device was attached with one. */
   static async below(minor: number): Promise<SnapshotLayer | undefined> {
     const device = (await devicesBelow(`drbd${minor}`)).find((each) => each.startsWith("dm-"));
     if (device === undefined) return undefined;

@@ -4,7 +4,7 @@ import { failoverCondition } from "#kube/kinds/storage/replicated-volume.ts";
 import { crdOf, object, stringField } from "#kube/kinds/apiextensions/own-crds.ts";
 import { replicatedVolumes } from "./resources.ts";
 
-/** Increase the revision in each release that changes the schema. The CRD of capability 3 has none. */
+/** Increase the revision in each release that changes the schema. */
 const schemaRevision = 2;
 const revisionAnnotation = `${replicatedVolumes.group}/schema-revision`;
 

@@ -24,12 +24,7 @@ export function* growCopies(view: View, request: RequestOf<"grow">): Plan<Outcom
     return { state: "failed", message: "a replicated volume is expanded only while a node serves it" };
   const { primary, secondary = "", current } = status;
   const check = yield* callNode(view, primary, "checkGrowth", request);
-  if (check.state !== "done" && !check.isUnsupported) return check;
-  if (check.isUnsupported && !current.includes(secondary))
-    return {
-      state: "failed",
-      message: `node "${primary}" must be upgraded to expand a volume with one current copy`,
-    };
+  if (check.state !== "done") return check;
   const isCatchingUp = reportOf(status, secondary)?.state === "Syncing" && isReady(view, secondary);
   if (current.includes(secondary) || isCatchingUp) {
     const outcome = yield* callNode(view, secondary, "grow", request);

@@ -211,9 +211,7 @@ function* connect(
 /** Writes the node's report if it has changed, and returns the resulting status. */
 function* publish(status: ReplicationStatus, report: CopyReport): Steps<ReplicationStatus> {
   const old = reportOf(status, report.node);
-  // The CRD of capability 3 drops `lastWriteTime`, so a missing one is no reason to write.
-  const lastWriteTime = old?.lastWriteTime ?? report.lastWriteTime;
-  if (canonicalJson({ ...old, lastWriteTime }) === canonicalJson(report)) return status;
+  if (old !== undefined && canonicalJson(old) === canonicalJson(report)) return status;
   const others = status.copies.filter(({ node }) => node !== report.node);
   const updated = { ...status, copies: [...others, report].sort((a, b) => (a.node < b.node ? -1 : 1)) };
   yield* step("writeStatus", updated);
