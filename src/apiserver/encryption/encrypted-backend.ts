@@ -29,11 +29,8 @@ export class EncryptedBackend implements Backend {
   readonly #transformer: Transformer;
   readonly #keys: KeyManager;
   readonly #decrypter: Decrypter;
-  readonly #beforeWrite: () => Promise<void>;
 
-  /** `beforeWrite` rejects while encryption is not ready for writes. */
-  constructor(stored: Backend, transformer: Transformer, keys: KeyManager, beforeWrite: () => Promise<void>) {
-    this.#beforeWrite = beforeWrite;
+  constructor(stored: Backend, transformer: Transformer, keys: KeyManager) {
     this.#inner = stored;
     this.#transformer = transformer;
     this.#keys = keys;
@@ -103,7 +100,6 @@ export class EncryptedBackend implements Backend {
    */
   async #transactEncrypted(transaction: Transaction): Promise<TransactionResult> {
     await this.#keys.started();
-    await this.#beforeWrite();
     for (;;) {
       const { revision } = this.#keys;
       const keyringUnchanged: Compare = { key: keyringKey, operator: "=", target: "mod", number: revision };

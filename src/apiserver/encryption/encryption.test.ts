@@ -36,20 +36,14 @@ test("a new cluster encrypts only Secrets, and stores no Secret or key in plaint
 test("an existing cluster stays unencrypted until every control-plane node can receive the key", async (t) => {
   const cluster = new TestCluster(t);
   cluster.members = ["n1", "n2"];
-  let obstacle: string | undefined = "a member runs 0.1.0";
-  let canRollBack = true;
-  const n1 = await cluster.start("n1", { isFounder: false, obstacle: async () => obstacle });
+  const n1 = await cluster.start("n1", { isFounder: false });
   await n1.create("a");
   assert.ok(!existsSync(n1.dataDir));
   await assert.rejects(n1.change("rotate"), /encryption is off/);
-  await assert.rejects(n1.change("enable"), /cannot enable encryption: a member runs 0\.1\.0/);
-  obstacle = undefined;
   await assert.rejects(n1.change("enable"), /cannot enable encryption until n2 can receive the key/);
-  const n2 = await cluster.start("n2", { mayRollBack: () => canRollBack });
+  const n2 = await cluster.start("n2");
   await n2.create("b");
-  await assert.rejects(n1.change("enable"), /cannot enable encryption until n2/);
   assert.deepEqual((await n1.status()).objects, { identity: 2 });
-  canRollBack = false;
   await until(
     () =>
       n1.change("enable").then(

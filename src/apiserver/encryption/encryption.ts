@@ -4,7 +4,6 @@
  */
 import type { ConfigReloader } from "#kube/config-file/reloader.ts";
 import type { Backend } from "#lib/backend/backend.ts";
-import { StatusError } from "#lib/base/errors.ts";
 import type { FollowedConfig } from "./configured/follow-config.ts";
 import { EncryptedBackend } from "./encrypted-backend.ts";
 import type { KeyManagerOptions } from "./own/key-manager.ts";
@@ -15,8 +14,6 @@ export interface EncryptionOptions extends Omit<KeyManagerOptions, "transformer"
   /** The path of the EncryptionConfiguration, if any. */
   configPath: string | undefined;
   reloader: ConfigReloader;
-  /** Returns a reason if encryption cannot be used yet because a member could not read encrypted values. */
-  obstacle(): Promise<string | undefined>;
 }
 
 export interface Encryption {
@@ -39,21 +36,9 @@ export async function startEncryption(options: EncryptionOptions): Promise<Encry
     const { followConfig } = await import("./configured/follow-config.ts");
     config = await followConfig(configPath, { ...options, stored, transformer });
   }
-  // A cluster-managed key is created only once all members support encryption. A configuration file can appear at any
-  // time, so it needs this check.
-  let mayWrite = config === undefined;
-  async function beforeWrite(): Promise<void> {
-    const obstacle = mayWrite ? undefined : await options.obstacle();
-    if (obstacle !== undefined)
-      throw new StatusError(
-        "ServiceUnavailable",
-        `encryption-provider-config cannot be used yet: ${obstacle}`,
-      );
-    mayWrite = true;
-  }
   return {
     options,
-    backend: new EncryptedBackend(stored, transformer, keys, beforeWrite),
+    backend: new EncryptedBackend(stored, transformer, keys),
     transformer,
     keys,
     config,

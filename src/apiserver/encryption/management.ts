@@ -30,10 +30,9 @@ export interface EncryptionStatus {
 
 /** `request.path` ends with the action. */
 export async function manage(encryption: Encryption, request: HttpRequest): Promise<object> {
-  const { keys, config, options } = encryption;
+  const { keys, config } = encryption;
   const action = `${request.method} ${request.path.split("/").slice(4).join("/")}`;
   if (action === "GET keys") return keys.dataKeys();
-  if (action === "GET obstacle") return { obstacle: await options.obstacle() };
   await keys.refresh();
   const isEnabled = keys.keyring?.current !== undefined;
   if (action === "GET ") return status(encryption);
@@ -43,7 +42,7 @@ export async function manage(encryption: Encryption, request: HttpRequest): Prom
   if (action === "POST rewrite") return rewritePage(encryption, from);
   if (action === "POST discard") return discardPage(encryption, from);
   if (action === "POST enable") {
-    if (!isEnabled) await enable(encryption);
+    if (!isEnabled) await keys.addKey();
   } else if (action === "POST rotate") {
     if (!isEnabled && config === undefined)
       throw new StatusError("BadRequest", 'encryption is off: run "trivet encryption enable" to turn it on');
@@ -53,12 +52,6 @@ export async function manage(encryption: Encryption, request: HttpRequest): Prom
     if (isEnabled) await keys.disable();
   } else throw new StatusError("NotFound", `the management API has no ${request.method} ${request.path}`);
   return {};
-}
-
-async function enable({ keys, options }: Encryption): Promise<void> {
-  const obstacle = await options.obstacle();
-  if (obstacle !== undefined) throw new StatusError("Conflict", `cannot enable encryption: ${obstacle}`);
-  await keys.addKey();
 }
 
 async function status({ keys, config, transformer, options }: Encryption): Promise<EncryptionStatus> {

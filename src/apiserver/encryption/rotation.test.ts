@@ -31,7 +31,7 @@ async function startNode(
   return { ...node, enter, oldFiles: new KeyFiles(node.dataDir, options.keyFile, {}) };
 }
 
-test("before the first rotation, proofs are those of release 0.3.0", () => {
+test("before the first rotation, a proof is keyed with the service account key", () => {
   const hmac = createHmac("sha256", firstTrust.signer.serviceAccountKey).update("encryption n1 KEY");
   assert.equal(recipientOf(firstTrust, "n1", "KEY").proof, hmac.digest("base64url"));
 });

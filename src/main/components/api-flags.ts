@@ -2,8 +2,6 @@
  * Sets up authentication and encryption at rest for a control-plane node's API server, from its kube-apiserver-style
  * flags. The configuration files that the flags name are reloaded when they change.
  */
-import { existsSync } from "node:fs";
-import { firstReleaseWith } from "#lib/base/old-releases.ts";
 import type { ConfiguredAuth } from "#apiserver/auth/access.ts";
 import { startEncryption } from "#apiserver/encryption/encryption.ts";
 import type { Encryption } from "#apiserver/encryption/encryption.ts";
@@ -16,8 +14,6 @@ import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
-import { nodePaths } from "#cluster/state/paths.ts";
-import { encryptionFormat } from "#datastore/store/format.ts";
 import type { ControlPlaneContext, NodeContext } from "./context.ts";
 
 export interface ApiFiles {
@@ -81,16 +77,9 @@ export function startNodeEncryption(
     trust: () => currentPki.pki.trust,
     // Only the first node of a new cluster has no `grant`, the leader's response to a join request.
     isFounder: identity.state === "creating" && identity.grant === undefined,
-    mayRollBack: () => existsSync(nodePaths(dataDir).previousRelease),
     // Witnesses are datastore members without an API server.
     controlPlane: async () =>
       (await replica.members()).filter(({ witness }) => !witness).map(({ name }) => name),
-    // Returns the reason why encryption cannot be enabled yet, if any.
-    async obstacle() {
-      const { format = 0, external } = await replica.status();
-      if (external !== undefined || format >= encryptionFormat) return undefined;
-      return `a member still runs a release before ${firstReleaseWith("encryption")}, can still roll back to one, or has not responded since the upgrade: see "trivet status"`;
-    },
     clock,
     logger,
   });

@@ -80,13 +80,6 @@ test("a node that starts without a key returns errors until the key is added to 
   await until(async () => (await n1.read("a")) === "of a", "the Secret");
 });
 
-test("an EncryptionConfiguration is not used while a member cannot read encrypted values", async (t) => {
-  const cluster = new TestCluster(t);
-  const configPath = cluster.write("config.yaml", configText(["secrets", withKeys("aesgcm", "k")]));
-  const n1 = await cluster.start("n1", { configPath, obstacle: async () => "a member runs 0.1.0" });
-  assert.match((await n1.create("a")).body.message, /cannot be used yet: a member runs 0\.1\.0/);
-});
-
 test("writes are rejected while an admission policy cannot be decrypted", async (t) => {
   const cluster = new TestCluster(t);
   const n1 = await cluster.start("n1");

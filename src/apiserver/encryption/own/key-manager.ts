@@ -30,8 +30,6 @@ export interface KeyManagerOptions {
    * objects.
    */
   isFounder: boolean;
-  /** Returns true while an upgrade can still be rolled back to a release that does not support encryption. */
-  mayRollBack(): boolean;
   /** Returns the names of all members except witnesses. */
   controlPlane(): Promise<string[]>;
   clock: Clock;
@@ -126,7 +124,7 @@ export class KeyManager {
     if (unregistered.length === 0) return this.addKey();
     throw new StatusError(
       "ServiceUnavailable",
-      `cannot enable encryption until ${unregistered.join(", ")} can receive the key: every control-plane node must be running and fully upgraded`,
+      `cannot enable encryption until ${unregistered.join(", ")} can receive the key: every control-plane node must be running`,
     );
   }
 
@@ -181,7 +179,6 @@ export class KeyManager {
    */
   async #desiredKeyring({ keyring, requests }: StoredKeyring): Promise<Keyring | undefined> {
     if (keyring === undefined) return (await this.#isNewCluster()) ? this.#firstKeyring() : undefined;
-    if (keyring.keys.length === 0 && this.#options.mayRollBack()) return undefined;
     const trust = this.#options.trust();
     const self = this.#self();
     const isHolder = keyring.holders.some(({ proof }) => proof === self.proof);
