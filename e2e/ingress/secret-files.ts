@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { stopProxy } from "#ingress/node/processes.ts";
 import { Proxy } from "#ingress/node/proxy.ts";
+import { moveSecretFiles } from "#ingress/node/secret-files-migration.ts";
 import { watchTable } from "#ingress/node/subscription.ts";
 import type { Table } from "#ingress/plan/model.ts";
 import { must } from "../harness/harness.ts";
@@ -47,6 +48,7 @@ export const secretFileScenarios: Scenarios = {
       // Recreate the file layout of release 0.2.0.
       for (const name of ["table-0123", "table-0123.new", "files/0123"])
         writeFileSync(join(stage.dir, name), keyLine + auth);
+      await moveSecretFiles(stage.dir, console);
     } finally {
       restart();
     }

@@ -19,7 +19,7 @@ import {
 import { named, OciLayout, stamp } from "#node/kubelet/images/oci-layout.test-support.ts";
 import { sharedLibraries } from "#node/kubelet/images/shared-libraries.ts";
 import { findExecutable } from "#lib/host/paths.ts";
-import { prepareImages } from "#ops/service/container-runtime.ts";
+import { qualifyShortNames } from "#node/kubelet/images/short-names-migration.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";
 import { missingContainers, quiet } from "../../harness/containers.ts";
@@ -152,12 +152,13 @@ describe("image imports", { skip: missingContainers }, () => {
     assert.equal(await stampOf(name), "blob");
   });
 
-  test("short names of an earlier release are qualified at startup, and the later import wins", async () => {
+  test("short names of an earlier release are qualified, and the later import wins", async () => {
     await importAsBefore("docker.io/library/one:1", "one, old");
     await importAsBefore("one:1", "one, new");
     await importAsBefore("two:1", "two, old");
     await importAsBefore("docker.io/library/two:1", "two, new");
-    await prepareImages(node.containerd, nodePaths(node.directory), quiet);
+    await qualifyShortNames(nodePaths(node.directory), quiet);
+    await node.containerd.withRestarts(() => ensurePauseImage(socket, quiet));
     assert.deepEqual([await stampOf("one:1"), await stampOf("two:1")], ["one, new", "two, new"]);
     const names = (await listImages(socket)).flatMap((each) => each.names);
     assert.equal(new Set(names).size, names.length);

@@ -4,7 +4,6 @@ import { globSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
-import { nodePaths } from "#cluster/state/paths.ts";
 import type { Snapshotter } from "#node/kubelet/containerd/snapshotter.ts";
 import { ctr, unpackTar } from "#node/kubelet/images/ctr.ts";
 import { dockerArchive, sha256, tar } from "#node/kubelet/images/docker-archive.ts";
@@ -77,7 +76,7 @@ function defineTests(snapshotter: Snapshotter): void {
     (await store.blobs()).path(`sha256:${sha256(gzipSync(await tar(layer(name))))}`);
   const baseChainId = async (name: string) => `sha256:${sha256(await tar(layer(name)))}`;
   const hasBaseLayer = async (name: string) => (await store.layers()).has(await baseChainId(name));
-  const startUp = () => prepareImages(node.containerd, nodePaths(node.directory), quiet);
+  const startUp = () => prepareImages(node.containerd, quiet);
 
   test("a lost top layer is unpacked again, and its parent is repaired", async () => {
     const image = await importUnflushed("a", "b");

@@ -18,7 +18,7 @@ import { lifelineFile, placeholderFile, tableFileOf } from "../config/nginx.ts";
 import type { Table } from "../plan/model.ts";
 import type { Change } from "../table-changes.ts";
 import { prefaceScriptOf } from "./processes.ts";
-import { legacyTables, mountSecretFiles, requireSecretFilesInMemory } from "./secret-files.ts";
+import { mountSecretFiles, requireSecretFilesInMemory } from "./secret-files.ts";
 
 const logBytesMax = 1 << 20;
 const filePrefix = "file ";
@@ -125,12 +125,9 @@ export class ProxyDirectory {
 
   /** Deletes files that are no longer used. Call this after nginx has loaded both the table and the configuration. */
   removeStaleFiles(table: Table, configId: string): void {
-    const stale = [
-      ...legacyTables(this.path),
-      ...fs
-        .readdirSync(join(this.path, "files"))
-        .flatMap((name) => (table.has(filePrefix + name) ? [] : `files/${name}`)),
-    ];
+    const stale = fs
+      .readdirSync(join(this.path, "files"))
+      .flatMap((name) => (table.has(filePrefix + name) ? [] : `files/${name}`));
     for (const name of stale) if (name !== tableFileOf(configId)) fs.rmSync(join(this.path, name));
   }
 

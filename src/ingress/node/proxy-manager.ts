@@ -10,13 +10,11 @@ import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client } from "#kube/client/types.ts";
-import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { builtIn, fieldManager } from "../control/resources.ts";
 import { portsAnnotation } from "../names.ts";
 import type { Endpoint, Table } from "../plan/model.ts";
 import { hasRunIn, Proxy, removeProxy, unservedPorts } from "./proxy.ts";
 import type { PortStates } from "./proxy.ts";
-import { mountSecretFiles } from "./secret-files.ts";
 import { watchTable } from "./subscription.ts";
 import { frameIn } from "../plan/model.ts";
 
@@ -108,11 +106,7 @@ export class ProxyManager {
     if (this.#isEnabled === undefined) return;
     if (!this.#isEnabled) return this.#remove();
     const { proxy, table } = (this.#active ??= this.#activate());
-    if (table === undefined) {
-      // Move keys that an earlier release left on disk to the tmpfs, without waiting for a table.
-      if (hasRunIn(this.#options.dir)) await mountSecretFiles(this.#options.dir, proxyUid);
-      return;
-    }
+    if (table === undefined) return;
     try {
       const reported = new Set(proxy.rejectedFiles.keys());
       this.#setPortStates(await proxy.serve(withoutUnreachable(table, this.#options.avoidedAddresses)));

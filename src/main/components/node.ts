@@ -147,7 +147,7 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   await applyHostSettings(logger);
   const containerd = lifecycle.add("containerd supervisor", await startContainerRuntime(paths, logger));
   lifecycle.add("containerd's standard paths", await applyContainerdLayout(containerd, paths, logger));
-  await prepareImages(containerd, paths, logger);
+  await prepareImages(containerd, logger);
   await containerd
     .withRestarts(() => options.migrations.run("containerd"))
     .catch((error: unknown) => logger.warn("failed to migrate containerd's data", { error: String(error) }));

@@ -14,4 +14,24 @@ export interface ClusterMigrationContext extends ControlPlaneContext {
 }
 
 /** "start" follows the start of the API server, and precedes the add-ons and controllers. */
-export const clusterMigrations: readonly DataMigration<ClusterMigrationContext, "start">[] = [];
+export const clusterMigrations: readonly DataMigration<ClusterMigrationContext, "start">[] = [
+  {
+    name: "delete the DNS EndpointSlices of single nodes",
+    stage: "final",
+    run: async ({ client, identity }) =>
+      identity.settings.cni === "none" &&
+      (await import("#network/dns/node-slices-migration.ts")).deleteNodeSlices(client),
+  },
+  // These two are final because a webhook may have to admit them, and its pods need the controllers and the kubelet.
+  {
+    name: "bind the role of replicated storage to Trivet's nodes",
+    stage: "final",
+    run: async ({ client }) =>
+      (await import("#storage/replication/plan/binding-migration.ts")).bindRoleToOwnNodes(client),
+  },
+  {
+    name: "take the permission to write Endpoints from the edit role",
+    stage: "final",
+    run: async ({ client }) => (await import("./edit-role.ts")).denyEndpointsToEditors(client),
+  },
+];

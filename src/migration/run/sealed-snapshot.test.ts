@@ -10,16 +10,32 @@ import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
 import { seal } from "#ops/backup/seal.ts";
 import type { Migration } from "./migration.ts";
 import { loadSnapshot, saveSnapshot } from "./sealed-snapshot.ts";
-import { migrationPaths } from "./state.ts";
+import { resealSnapshot } from "./seal-migration.ts";
+import { migrationPaths, saveState } from "./state.ts";
+import type { MigrationState } from "./state.ts";
 
-test("a migration resumes after an upgrade from 0.3.0, and after a key rotation", async (t) => {
+test("a migration resumes after a key rotation, even if the CA key sealed its objects", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-snapshot-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
-  const migration = { dataDir, state: { id: "1", isSameMachine: false } } as Migration;
+  const state: MigrationState = {
+    id: "1",
+    phase: "write",
+    kubeconfig: "",
+    sourceId: "source",
+    distribution: "k3s",
+    isSameMachine: false,
+    options: { node: {}, volumeParameter: {} },
+    volumes: [],
+    images: [],
+    serving: [],
+  };
+  const migration = { dataDir, state } as Migration;
   const snapshot: ClusterSnapshot = { id: "source", version: "v1.36.0", enforcesRbac: true, objects: [] };
   const first = await createAuthorities();
   writeAuthorities(dataDir, first);
   await writeFileAtomic(migrationPaths(dataDir).snapshot, seal(first.cluster.key, "1", snapshot));
+  saveState(migration);
+  await resealSnapshot(dataDir);
   await saveSnapshot(migration, await loadSnapshot(migration));
   writeAuthorities(dataDir, await createSuccessor(first, 0));
   assert.deepEqual(await loadSnapshot(migration), snapshot);

@@ -36,11 +36,7 @@ export async function loadSnapshot(migration: Migration): Promise<ClusterSnapsho
 
 /** The first key seals, and each may open. */
 export async function sealingKeysOf({ dataDir, state }: Migration): Promise<string[]> {
-  if (!state.isSameMachine) {
-    const { sealingKeys, settled } = readTrust(dataDir);
-    // A command of capability 3 seals with the CA key, which a key rotation deletes.
-    return [...sealingKeys, settled.cluster.key];
-  }
+  if (!state.isSameMachine) return readTrust(dataDir).sealingKeys;
   const path = installationOf(state.distribution)!.kubeconfig;
   const { tls, headers } = await readSourceKubeconfig({ path }).credentials();
   const key = typeof tls.key === "string" ? tls.key : headers["authorization"];

@@ -49,6 +49,7 @@ export function startNodeDns(frontend: DnsFrontend, options: NodeDnsOptions): No
       reporter = followNodes(frontend, nodes, options);
       if (!frontend.options.hasExternalCni) return;
       frontend.setNetwork(undefined);
+      if (options.isWorker) return;
       publisher = (await import("./shared-slice.ts")).publishSharedSlice(options, server.slices);
     },
     moveTo(gatewayIP) {

@@ -5,11 +5,9 @@ import type { Containerd } from "#node/kubelet/containerd/supervisor.ts";
 import { startContainerd } from "#node/kubelet/containerd/supervisor.ts";
 import { shareMounts } from "#node/volumes/mounts.ts";
 import { standardNriSocket } from "#node/kubelet/containerd/config.ts";
-import { stopDaemon } from "#node/kubelet/containerd/processes.ts";
 import { chooseSnapshotter } from "#node/kubelet/containerd/snapshotter.ts";
 import { ensurePauseImage, pauseImageName } from "#node/kubelet/images/images.ts";
 import { discardLostContent } from "#node/kubelet/images/lost-content.ts";
-import { qualifyShortNames } from "#node/kubelet/images/old-releases.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { environmentFile, readEnvironmentFile } from "#lib/host/environment-file.ts";
 import { readHostLayout } from "#cluster/state/host-layout.ts";
@@ -81,19 +79,11 @@ export async function applyContainerdLayout(
 }
 
 /** Must finish before any pod starts. */
-export async function prepareImages(containerd: Containerd, paths: NodePaths, logger: Logger): Promise<void> {
+export async function prepareImages(containerd: Containerd, logger: Logger): Promise<void> {
   await containerd
     .withRestarts(() => discardLostContent(containerd.socket, logger))
     .catch((error: unknown) =>
       logger.warn("failed to check for lost image layers", { error: String(error) }),
-    );
-  await containerd
-    .withRestarts(async () => {
-      // The supervisor restarts containerd, and containers keep running.
-      if (await qualifyShortNames(containerd.socket, logger)) await stopDaemon(paths.containerd);
-    })
-    .catch((error: unknown) =>
-      logger.warn("failed to rename images with short names", { error: String(error) }),
     );
   await containerd.withRestarts(() => ensurePauseImage(containerd.socket, logger));
 }

@@ -11,7 +11,7 @@ import type { PolicyRule, Subject } from "#kube/kinds/types/rbac-v1.d.ts";
 import { clusterRoleBindings, clusterRoles, roleBindings, roles } from "#kube/kinds/resources.ts";
 
 const group = "rbac.authorization.k8s.io";
-const autoUpdate = "rbac.authorization.kubernetes.io/autoupdate";
+export const autoUpdate = "rbac.authorization.kubernetes.io/autoupdate";
 const apiVersion = `${group}/v1`;
 
 export function rbacObjects(): BootstrapObjects[] {
@@ -47,11 +47,14 @@ export function rbacObjects(): BootstrapObjects[] {
  */
 function withMissingRules({ metadata, rules }: KubeObject, desired: KubeObject): object | undefined {
   if (deepEqual(rules, desired["rules"]) || metadata.annotations?.[autoUpdate] === "false") return undefined;
-  const author = metadata.managedFields?.find(({ fieldsV1 }) => Object.hasOwn(fieldsV1 ?? {}, "f:rules"));
-  if (author?.manager !== "kube-apiserver" || "aggregationRule" in desired) return undefined;
+  if (authorOfRules(metadata) !== "kube-apiserver" || "aggregationRule" in desired) return undefined;
   const current = (rules ?? []) as PolicyRule[];
   const missing = uncoveredRules(current, desired["rules"] as PolicyRule[]);
   return missing.length === 0 ? undefined : { rules: [...current, ...missing] };
+}
+
+export function authorOfRules({ managedFields }: KubeObject["metadata"]): string | undefined {
+  return managedFields?.find(({ fieldsV1 }) => Object.hasOwn(fieldsV1 ?? {}, "f:rules"))?.manager;
 }
 
 function metadata(name: string, labels: Record<string, string> = {}): KubeObject["metadata"] {

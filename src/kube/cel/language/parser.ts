@@ -32,7 +32,7 @@ const precedence = [["||"], ["&&"], ["==", "!=", "<", "<=", ">", ">=", "in"], ["
 const operators = precedence.flat();
 
 /**
- * The tree is meaningless if there are problems. `isLenient` accepts syntax that capability 1 may have stored: a
+ * The tree is meaningless if there are problems. `isLenient` accepts syntax that stored rules may have: a
  * conditional in the middle of another, a comma after the last argument, `0X`, ints beyond 64 bits and longer sums.
  */
 export function parse(

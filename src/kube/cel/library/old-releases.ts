@@ -1,6 +1,5 @@
 /**
- * Implements functions that are not in the Kubernetes base environment but may occur in expressions stored at
- * capability 1.
+ * Implements functions that are not in the Kubernetes base environment but may occur in stored expressions.
  */
 import { parseExactJson } from "#lib/base/exact-json.ts";
 import { fromUtf8 } from "#lib/base/utf8.ts";

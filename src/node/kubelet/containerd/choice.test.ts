@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, test } from "node:test";
+import { recordEarlierChoice } from "./choice-migration.ts";
 import { chooseContainerd, recordChoice } from "./choice.ts";
 
 const { PATH } = process.env;
@@ -23,6 +24,7 @@ function install(subdirectory: string, version: string, exitCode = 0): void {
 
 async function startWithHost(version: string, prefersHost = false): Promise<string> {
   install("host", version);
+  await recordEarlierChoice(dir);
   const choice = await chooseContainerd(dir, prefersHost);
   await recordChoice(dir, choice);
   mkdirSync(join(dir, "root"), { recursive: true });

@@ -1,7 +1,7 @@
 /**
  * Chooses between the containerd installed on the host and the one that the .deb and the archive bundle. A new node uses
  * the host's unless it or its runc is older. The node then keeps its choice: containerd migrates its database forward
- * only, and a node of capability 2 would start the archive's binary after a rollback.
+ * only.
  */
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
@@ -9,7 +9,6 @@ import { join } from "node:path";
 import { FatalError, ignoreErrorCodes } from "#lib/base/errors.ts";
 import {
   bundledContainerdDir,
-  bundledRuntimeDir,
   executableDirectories,
   findExecutableIn,
   hostDirectories,
@@ -18,7 +17,7 @@ import { writeFileAtomic } from "#lib/host/files.ts";
 import { run } from "#lib/host/subprocess.ts";
 
 export interface Installation {
-  /** Earlier releases read the record, so "archive" also stands for the .deb's containerd. */
+  /** "archive" also stands for the .deb's containerd. */
   source: "host" | "archive";
   program: string;
   /** MAJOR.MINOR.PATCH */
@@ -71,7 +70,7 @@ export async function chooseContainerd(
 }
 
 /** Must be called before the chosen containerd opens its state. */
-export async function recordChoice(dir: string, { source, version }: Installation): Promise<void> {
+export async function recordChoice(dir: string, { source, version }: LastUse): Promise<void> {
   const text = `${source} ${version}\n`;
   if (text === (await readRecord(dir))) return;
   await writeFileAtomic(join(dir, recordName), text);
@@ -126,27 +125,16 @@ async function versionOf(program: string): Promise<string> {
 }
 
 async function readLastUse(dir: string): Promise<LastUse | undefined> {
-  if (!existsSync(join(dir, "root"))) return undefined;
   const record = await readRecord(dir);
-  // Nodes before capability 3 kept no record, and always preferred the archive's containerd.
-  const isBundled = record === undefined ? bundledRuntimeDir() !== undefined : !record.startsWith("host");
-  return {
-    source: isBundled ? "archive" : "host",
-    version: versionIn(record ?? (await lastLoggedStart(join(dir, "containerd.log")))),
-  };
+  if (record === undefined || !existsSync(join(dir, "root"))) return undefined;
+  return { source: record.startsWith("host") ? "host" : "archive", version: versionIn(record) };
 }
 
-function readRecord(dir: string): Promise<string | undefined> {
+export function readRecord(dir: string): Promise<string | undefined> {
   return readFile(join(dir, recordName), "utf8").catch(ignoreErrorCodes("ENOENT"));
 }
 
-/** Releases without a record never rotated the log, so it is searched outside this process. */
-async function lastLoggedStart(log: string): Promise<string> {
-  const script = `grep -as '^time="[^"]*" level=info msg="starting containerd"' "$0" | tail -n 1`;
-  return (await run("/bin/sh", ["-c", script, log], { timeoutMs: 600_000 })).split(" version=")[1] ?? "";
-}
-
-function versionIn(text: string): string {
+export function versionIn(text: string): string {
   return /\d+\.\d+\.\d+/.exec(text)?.[0] ?? unknownVersion;
 }
 

@@ -2,11 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "#lib/testing/until.test-support.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
-import { clusterRoles, customResourceDefinitions } from "#kube/kinds/resources.ts";
-import type { Resource } from "#kube/kinds/object.ts";
+import { customResourceDefinitions } from "#kube/kinds/resources.ts";
 import { ReplicationTestCluster } from "../cluster.test-support.ts";
 import { replicatedVolumeCrd } from "./crd.ts";
-import { roleName } from "./setup.ts";
 
 test("the CRD of an earlier release gets the new fields, and that of a later release stays", async (t) => {
   const cluster = await ReplicationTestCluster.of(t, 2);
@@ -28,16 +26,4 @@ test("the CRD of an earlier release gets the new fields, and that of a later rel
   await installRelease({ "storage.trivet.dev/schema-revision": "1000" });
   await cluster.provision("third");
   assert.equal(await hasField(), false);
-});
-
-test("the role that an earlier release bound to all of system:nodes is bound to Trivet's nodes only", async (t) => {
-  const cluster = await ReplicationTestCluster.of(t, 2);
-  await cluster.provision("first");
-  const bindings: Resource = { ...clusterRoles, plural: "clusterrolebindings", kind: "ClusterRoleBinding" };
-  const earlier = { subjects: [{ kind: "Group", name: "system:nodes" }] };
-  await cluster.client.patch(bindings, undefined, roleName, "merge", earlier);
-  await cluster.provision("second");
-  const subjects = async () => JSON.stringify((await cluster.find(bindings, roleName))?.["subjects"]);
-  await until(async () => (await subjects()).includes("trivet:nodes"), "the new subject");
-  assert.doesNotMatch(await subjects(), /system:nodes/);
 });

@@ -59,15 +59,9 @@ function* ensure(objects: readonly [Resource, KubeObject][]): Plan {
     const live = yield* find(resource, undefined, object.metadata.name ?? "");
     if (live === undefined)
       yield* create(resource, { ...object, metadata: { ...object.metadata, labels: ownLabels } });
-    else if (resource === customResourceDefinitions ? isOutdatedCrd(live) : bindsAllKubelets(live))
+    else if (resource === customResourceDefinitions && isOutdatedCrd(live))
       yield* patch(resource, live, "merge", object);
   }
-}
-
-/** Nodes before capability 5 bound the role to a group that any authenticator can supply. */
-function bindsAllKubelets(binding: KubeObject): boolean {
-  const { subjects = [] } = binding as { subjects?: { name: string }[] };
-  return subjects.length === 1 && subjects[0]!.name === "system:nodes";
 }
 
 function* tearDown(view: View): Plan {

@@ -1,18 +1,19 @@
 /**
- * Renames images that are stored under a short name such as "app:1", which is how releases up to 0.2.0 imported OCI
- * archives. CRI cannot look up such a name. It also confuses the name with "docker.io/library/app:1", and then starts
+ * Renames images that are stored under a short name such as "app:1", which is how OCI archives were once
+ * imported. CRI cannot look up such a name. It also confuses the name with "docker.io/library/app:1", and then starts
  * the wrong image.
  */
 import type { Logger } from "#lib/base/ports.ts";
+import { stopDaemon } from "../containerd/processes.ts";
 import { fullImageName, isImageId, isValidImageName } from "../plan/image-policy.ts";
 import { copyName, removeName } from "./ctr.ts";
 import { ImageStore } from "./image-store.ts";
 
-/**
- * If two images have the same qualified name, the later import keeps it. Returns whether any name has changed.
- * containerd must then be restarted, because CRI's cache keeps the wrong references.
- */
-export async function qualifyShortNames(socket: string, logger: Logger): Promise<boolean> {
+/** If two images have the same qualified name, the later import keeps it. */
+export async function qualifyShortNames(
+  { containerd: dir, containerdSocket: socket }: { containerd: string; containerdSocket: string },
+  logger: Logger,
+): Promise<void> {
   using store = new ImageStore(socket);
   const records = (await store.records()).sort((a, b) => a.updatedAtMs - b.updatedAtMs);
   const short = records.filter(
@@ -28,5 +29,6 @@ export async function qualifyShortNames(socket: string, logger: Logger): Promise
       to,
     });
   }
-  return short.length > 0;
+  // CRI's cache keeps the wrong references. The supervisor restarts containerd, and containers keep running.
+  if (short.length > 0) await stopDaemon(dir);
 }
