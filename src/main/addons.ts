@@ -44,8 +44,8 @@ interface PodNode extends NodeContext {
 }
 
 /**
- * The ingress proxy listens on all of a node's addresses, including that of its DNS server. Nodes before capability 5
- * bind the first port, and later ones the second.
+ * The ingress proxy listens on all of a node's addresses, including those of its DNS server. There, the node redirects
+ * the first port to the second.
  */
 const dnsPorts = [53, 253];
 const checks = () => import("#addons/readiness/checks.ts");

@@ -55,7 +55,7 @@ function isAboutData(error: unknown): error is FatalError {
   return error instanceof FatalError && (error.kind === "corrupt" || error.kind === "badDataDir");
 }
 
-/** Nodes before capability 5 recorded only the API servers. */
+/** The disk may have lost the list of members too. */
 function isOnlyMember({ dataDir, identity }: FailedNode): boolean {
   const names =
     readLastMembership(dataDir)?.peers.map(({ name }) => name) ?? Object.keys(readApiServers(dataDir).nodes);

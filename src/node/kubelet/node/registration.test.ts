@@ -6,6 +6,7 @@ import { createClient } from "#kube/client/client.ts";
 import { capabilityAnnotation } from "#kube/contracts/node-capability.ts";
 import { ownCapability } from "#lib/base/capability.ts";
 import type { NodeStatus } from "#kube/kinds/types/core-v1.d.ts";
+import { mayRollBackAnnotation } from "#kube/contracts/rollback.ts";
 import { nodes } from "#kube/kinds/resources.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -13,7 +14,7 @@ import { isNodeReady } from "../plan/node-status.ts";
 import type { Node } from "../types.ts";
 import { Registration } from "./registration.ts";
 
-async function setUp(t: TestContext, status: NodeStatus = {}) {
+async function setUp(t: TestContext, status: NodeStatus = {}, mayRollBack = () => false) {
   const api = testServer();
   await api.ready();
   const client = createClient({
@@ -32,6 +33,7 @@ async function setUp(t: TestContext, status: NodeStatus = {}) {
     statusIntervalMs: 10_000,
     status: async () => status,
     onStatus() {},
+    mayRollBack,
   });
   t.after(async () => {
     registration.close();
@@ -66,6 +68,16 @@ test("a node advertises its capability with its status, in place of that of the 
   await registration.refreshStatus();
   const { metadata } = await client.get(nodes, undefined, "n1");
   assert.deepEqual(metadata.annotations, { ...annotations, [capabilityAnnotation]: String(ownCapability) });
+});
+
+test("a Node is annotated for as long as it can roll back, even if its status does not change", async (t) => {
+  let mayRollBack = true;
+  const { registration } = await setUp(t, {}, () => mayRollBack);
+  await registration.refreshStatus();
+  assert.equal(registration.node?.metadata.annotations?.[mayRollBackAnnotation], "true");
+  mayRollBack = false;
+  await registration.refreshStatus();
+  assert.equal(registration.node?.metadata.annotations?.[mayRollBackAnnotation], undefined);
 });
 
 test("an extended resource that an administrator puts in the capacity is allocatable until it is removed", async (t) => {
