@@ -13,6 +13,7 @@ import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { BasicConstraintsExtension, X509CertificateGenerator } from "@peculiar/x509";
 import { WebSocket } from "ws";
+import { requestForKey } from "#cluster/pki/certificates.ts";
 import { startAgent } from "#node/kubelet/agent.ts";
 import type { Agent } from "#node/kubelet/agent.ts";
 import { Cgroups } from "#node/kubelet/cgroups.ts";
@@ -70,6 +71,7 @@ describe("the kubelet runs pods", { skip: missingContainers }, () => {
   function launch(): Promise<Agent> {
     return startAgent({
       client,
+      requestForKey,
       nodeName: "node-a",
       nodeIPs: ["127.0.0.1"],
       containerdSocket: containerd.socket,

@@ -21,7 +21,7 @@ export async function startCluster(spec: ClusterSpec): Promise<Omit<Access, "kub
   const ca = authority.certificate;
   if (spec.manifests.length > 0)
     await (await import("./manifests.ts")).installManifests(client, spec.manifests, ca);
-  const { certificate: cert, key } = issueForLoopback(authority, "webhook");
+  const { certificate: cert, key } = await issueForLoopback(authority, "webhook");
   return { kubeconfig, webhookTls: { cert, key, ca } };
 }
 

@@ -1,8 +1,10 @@
 /** Runs the API server on loopback with the in-memory backend, and optionally the controllers and the scheduler. */
+import { generateKeyPairSync } from "node:crypto";
 import { policyTypeWarnings } from "#apiserver/admission/policy-types.ts";
 import type { ApiServerOptions, FrontProxy, ListenOptions } from "#apiserver/server/options.ts";
 import { createApiServer } from "#apiserver/server/server.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
+import { createAuthority, readRequest, signAsRequested } from "#cluster/pki/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import type { Manager } from "#control-plane/manager/manager.ts";
 import { createClient } from "#kube/client/client.ts";
@@ -12,8 +14,7 @@ import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
-import { createTestAuthority, generateKey, issueForLoopback, issueForUser } from "./certificates.ts";
-import type { TestAuthority } from "./certificates.ts";
+import { issueForLoopback, issueForUser, validDays } from "./certificates.ts";
 import { adminKubeconfig } from "./kubeconfig.ts";
 
 export interface ControlPlaneOptions {
@@ -42,7 +43,7 @@ export interface ControlPlane {
   url: string;
   /** An administrator's kubeconfig, as JSON. */
   kubeconfig: string;
-  authority: TestAuthority;
+  authority: KeyAndCertificate;
   /** The private key that signs ServiceAccount tokens, in PEM format. */
   tokenKey: string;
   close(): Promise<void>;
@@ -56,8 +57,11 @@ export async function startControlPlane(options: ControlPlaneOptions): Promise<C
     serviceCidr = "10.96.0.0/16",
     logger = standardErrorLogger,
   } = options;
-  const authority = createTestAuthority("trivet-test");
-  const tokenKey = generateKey();
+  const authority = await createAuthority("trivet-test", validDays);
+  const tokenKey = generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey.export({
+    format: "pem",
+    type: "sec1",
+  });
   const backend = options.backend ?? new MemoryBackend();
   const api = createApiServer({
     backend,
@@ -66,7 +70,7 @@ export async function startControlPlane(options: ControlPlaneOptions): Promise<C
     random: systemRandom,
     logger,
     serviceCidr,
-    frontProxy: createFrontProxy(options.tls?.clientCa ?? authority.certificate),
+    frontProxy: await createFrontProxy(options.tls?.clientCa ?? authority.certificate),
     serviceAccounts: { issuer: "https://kubernetes.default.svc.cluster.local", privateKey: tokenKey },
     ...options.api,
   });
@@ -77,13 +81,13 @@ export async function startControlPlane(options: ControlPlaneOptions): Promise<C
     await backend.close();
   };
   try {
-    const { certificate: cert, key } = issueForLoopback(authority, "kube-apiserver");
+    const { certificate: cert, key } = await issueForLoopback(authority, "kube-apiserver");
     const tls = { cert, key, clientCa: authority.certificate, ...options.tls };
     const { address } = await api.listen({ host, port, ...tls });
     if (options.controllers)
       manager = await startControllers(api, authority, { ...options, serviceCidr, logger });
     const url = `https://${joinHostPort(host, address.port)}`;
-    const admin = issueForUser(authority, "kubernetes-admin", "system:masters");
+    const admin = await issueForUser(authority, "kubernetes-admin", "system:masters");
     const kubeconfig = JSON.stringify(adminKubeconfig(url, authority.certificate, admin));
     return { api, backend, url, kubeconfig, authority, tokenKey, close };
   } catch (error) {
@@ -111,7 +115,6 @@ async function startControllers(
   { serviceCidr, logger, leadership }: ControlPlaneOptions & { serviceCidr: string; logger: Logger },
 ): Promise<Manager> {
   const { startManager } = await import("#control-plane/manager/manager.ts");
-  const signing = () => import("#cluster/pki/certificates.ts");
   return startManager({
     client: adminClient(api, "kube-controller-manager"),
     onLeadership(callback) {
@@ -129,20 +132,20 @@ async function startControllers(
     checkPolicyTypes: (policy) => policyTypeWarnings(api.registry, policy),
     trust: { rootCa: () => authority.certificate },
     certificates: {
-      read: async (pem) => (await signing()).readRequest(pem),
-      sign: async (request) => (await signing()).signAsRequested(authority, request),
+      read: readRequest,
+      sign: (request) => signAsRequested(authority, request),
     },
   });
 }
 
-function createFrontProxy(clientCa: string): FrontProxy {
+async function createFrontProxy(clientCa: string): Promise<FrontProxy> {
   const name = "front-proxy-client";
-  const authority = createTestAuthority("trivet-front-proxy-ca");
+  const authority = await createAuthority("trivet-front-proxy-ca", validDays);
   let identity: KeyAndCertificate | undefined;
   return {
     name,
     clientAuthority: () => clientCa,
     authority: async () => authority.certificate,
-    identity: async () => (identity ??= issueForUser(authority, name)),
+    identity: async () => (identity ??= await issueForUser(authority, name)),
   };
 }

@@ -12,7 +12,7 @@ import type { Container, Pod, PodSpec } from "#node/kubelet/types.ts";
 import { unmountBelow } from "#node/volumes/mounts.ts";
 import { createClient } from "#kube/client/client.ts";
 import { pods, serviceAccounts } from "#kube/kinds/resources.ts";
-import { issueCertificate } from "#cluster/pki/certificates.ts";
+import { issueCertificate, requestForKey } from "#cluster/pki/certificates.ts";
 import { tlsAgentDialer } from "#apiserver/server/agent-dialer.ts";
 import { startControlPlane } from "../../../scripts/serve-control-plane.ts";
 import { quiet, startContainers } from "../../harness/containers.ts";
@@ -67,6 +67,7 @@ export async function startScratchNode(
   closing(
     await startAgent({
       client: clientOf(`system:node:${nodeName}`, "system:nodes"),
+      requestForKey,
       nodeName,
       nodeIPs: ["127.0.0.1"],
       containerdSocket: containerd.socket,

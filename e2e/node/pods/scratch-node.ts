@@ -12,7 +12,7 @@ import { freePort } from "#lib/testing/free-port.test-support.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ApiClient } from "#kube/client/types.ts";
-import { issueCertificate } from "#cluster/pki/certificates.ts";
+import { issueCertificate, requestForKey } from "#cluster/pki/certificates.ts";
 import { tlsAgentDialer } from "#apiserver/server/agent-dialer.ts";
 import { trivetNodesGroup } from "#kube/contracts/node-identity.ts";
 import { nodes, serviceAccounts } from "#kube/kinds/resources.ts";
@@ -150,6 +150,7 @@ async function startTrivet(environment: Environment, settings: object): Promise<
   const issued = "serves" in settings ? await servingCertificate(plane) : undefined;
   return startAgent({
     client: clientOf(transport, `system:node:${nodeName}`, "system:nodes", trivetNodesGroup),
+    requestForKey,
     nodeName,
     nodeIPs: [nodeAddress],
     containerdSocket: socket,

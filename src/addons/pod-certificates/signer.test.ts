@@ -4,7 +4,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
-import { createAuthority, createRequest } from "#cluster/pki/certificates.ts";
+import { createAuthority, createRequest, requestForKey } from "#cluster/pki/certificates.ts";
 import type { Phase } from "#cluster/pki/phases.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { rotationKey } from "#cluster/rotation/records.ts";
@@ -241,7 +241,7 @@ test("the signer certifies each family of keys that a kubelet generates", async 
   const cluster = new Cluster();
   cluster.start(t);
   for (const keyType of ["RSA3072", "ECDSAP384", "ECDSAP521", "ED25519"]) {
-    const { privateKey, stub } = await createKeyRequest(keyType);
+    const { privateKey, stub } = await createKeyRequest(keyType, requestForKey);
     const { certificateChain = "" } = await cluster.answer(
       await cluster.request({ stubPKCS10Request: stub }),
     );

@@ -30,6 +30,8 @@ export const signRequest = inSigningProcess("signRequest");
 export const signPublicKey = inSigningProcess("signPublicKey");
 /** Generates a key and a PKCS#10 request for it. */
 export const createRequest = inSigningProcess("createRequest");
+/** Creates a PKCS#10 request without a subject for an existing key. */
+export const requestForKey = inSigningProcess("requestForKey");
 /** Parses the request in a CertificateSigningRequest. */
 export const readRequest = inSigningProcess("readRequest");
 /** Signs a request with the subject and SANs that it contains. The caller must have approved the request. */

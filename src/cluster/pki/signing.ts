@@ -1,16 +1,24 @@
 /**
  * The X.509 operations that Node.js does not provide: creating CAs, certificates and PKCS#10 requests, and parsing
- * requests. All keys are ECDSA P-256, and keys and certificates are PEM strings. This module runs in a child process
- * (see `certificates.ts`), so arguments and results must be plain data.
+ * requests. Generated keys are ECDSA P-256, and keys and certificates are PEM strings. This module runs in a child
+ * process (see `certificates.ts`), so arguments and results must be plain data.
  */
 import "reflect-metadata";
-import { createPrivateKey, createPublicKey, randomBytes, webcrypto } from "node:crypto";
+import { createPrivateKey, createPublicKey, KeyObject, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";
 import * as x509 from "@peculiar/x509";
 import { StatusError } from "#lib/base/errors.ts";
 import { earliestTimeMs } from "#cluster/state/clock-problems.ts";
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" } as const;
+/** By Node's name for the curve or the key type. */
+const signingAlgorithms: Readonly<Record<string, SigningAlgorithm>> = {
+  prime256v1: algorithm,
+  secp384r1: { name: "ECDSA", namedCurve: "P-384", hash: "SHA-384" },
+  secp521r1: { name: "ECDSA", namedCurve: "P-521", hash: "SHA-512" },
+  rsa: { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" },
+  ed25519: { name: "Ed25519" },
+};
 const dayMs = 24 * 60 * 60 * 1000;
 /** Certificates are backdated by this much to tolerate clock skew between nodes. */
 const clockSkewMs = 5 * 60 * 1000;
@@ -24,7 +32,7 @@ export async function createAuthority(
   key?: string,
   notBeforeMs = Math.max(0, Math.min(Date.now() - authorityBackdateMs, earliestTimeMs)),
 ): Promise<KeyAndCertificate> {
-  const keys = key === undefined ? await generateKeys() : await importKeys(key);
+  const keys = key === undefined ? await generateKeys() : importKeys(key);
   const certificate = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: randomBytes(16).toString("hex"),
     name: [{ CN: [commonName] }],
@@ -108,6 +116,11 @@ export async function createRequest(
 ): Promise<{ key: string; request: string }> {
   const keys = await generateKeys();
   return { key: await exportKey(keys.privateKey), request: await buildRequest(commonName, keys, dnsNames) };
+}
+
+/** Creates a PKCS#10 request without a subject for an existing ECDSA, RSA or Ed25519 key. */
+export async function requestForKey(key: string): Promise<string> {
+  return buildRequest("", importKeys(key));
 }
 
 /** Returns the subject and SANs of the request in a CertificateSigningRequest. */
@@ -212,7 +225,7 @@ async function buildRequest(
     name: commonName === "" ? [] : [{ CN: [commonName] }],
     extensions: names.length > 0 ? [new x509.SubjectAlternativeNameExtension(names)] : [],
     keys,
-    signingAlgorithm: algorithm,
+    signingAlgorithm: signingAlgorithmOf(KeyObject.from(keys.privateKey)),
   });
   return request.toString("pem");
 }
@@ -295,18 +308,33 @@ function generateKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(algorithm, true, ["sign", "verify"]);
 }
 
-async function importKeys(key: string): Promise<webcrypto.CryptoKeyPair> {
-  const der = createPrivateKey(key).export({ format: "der", type: "pkcs8" });
-  const spki = createPublicKey(key).export({ format: "der", type: "spki" });
+function importKeys(key: string): webcrypto.CryptoKeyPair {
+  const privateKey = createPrivateKey(key);
+  const keyAlgorithm = signingAlgorithmOf(privateKey);
   return {
-    privateKey: await webcrypto.subtle.importKey("pkcs8", der, algorithm, true, ["sign"]),
-    publicKey: await webcrypto.subtle.importKey("spki", spki, algorithm, true, ["verify"]),
+    privateKey: privateKey.toCryptoKey(keyAlgorithm, true, ["sign"]),
+    publicKey: createPublicKey(key).toCryptoKey(keyAlgorithm, true, ["verify"]),
   };
+}
+
+function signingAlgorithmOf({
+  asymmetricKeyType: type,
+  asymmetricKeyDetails: details,
+}: KeyObject): SigningAlgorithm {
+  const found = signingAlgorithms[details?.namedCurve ?? type ?? ""];
+  if (found === undefined) throw new Error(`unsupported key type ${details?.namedCurve ?? type}`);
+  return found;
 }
 
 function signingKeyOf({ key }: KeyAndCertificate): Promise<webcrypto.CryptoKey> {
   const der = createPrivateKey(key).export({ format: "der", type: "pkcs8" });
   return webcrypto.subtle.importKey("pkcs8", der, algorithm, false, ["sign"]);
+}
+
+interface SigningAlgorithm {
+  name: string;
+  namedCurve?: string;
+  hash?: string;
 }
 
 export interface KeyAndCertificate {

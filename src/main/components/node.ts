@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
+import { requestForKey } from "#cluster/pki/certificates.ts";
 import { Lifecycle } from "#lib/async/lifecycle.ts";
 import { retryOnFullDisk } from "#lib/host/disk-space.ts";
 import { Metrics } from "#lib/base/metrics.ts";
@@ -206,6 +207,7 @@ function startKubelet(
   recordSandboxState(node, {});
   return startAgent({
     client: createComponentClient(node.agentTransport, "kubelet", metrics.agent),
+    requestForKey,
     metrics: metrics.agent,
     nodeName: identity.name,
     nodeIPs:

@@ -171,6 +171,7 @@ function createVolumes(core: AgentCore, options: AgentOptions, owner: ContextOwn
     ...core,
     random: options.random ?? systemRandom,
     metrics: options.metrics ?? new Metrics(),
+    requestForKey: options.requestForKey,
     services: owner.services,
     clusterDomain: options.clusterDomain,
     nodeUid: () => owner.registration.uid,

@@ -4,6 +4,7 @@ import type { Metrics } from "#lib/base/metrics.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { VolumeContext } from "#node/volumes/context.ts";
+import type { RequestForKey } from "./certificates/key-request.ts";
 import type { AgentContext } from "./context.ts";
 import type { NodeFencing } from "./fencing/node-fencing.ts";
 import type { RegistrationOptions } from "./node/registration.ts";
@@ -45,6 +46,8 @@ export interface AgentOptions extends PullOptions {
   cgroupParent?: string;
   /** Configures the kubelet API (logs, exec and so on). If undefined, the API server cannot fetch pod logs. */
   serving?: ServingOptions;
+  /** Encodes the requests of `podCertificate` sources. */
+  requestForKey: RequestForKey;
   /** If undefined, the node does not share imported images with other nodes. */
   imageSharing?: SharingOptions;
   /** Whether the image came from the node's image folder. Such a node may be unable to reach the image's registry. */

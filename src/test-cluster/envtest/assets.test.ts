@@ -11,9 +11,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
+import { createAuthority } from "#cluster/pki/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import { waitUntil } from "#lib/async/wait.ts";
-import { createTestAuthority, issueForLoopback, issueForUser } from "../certificates.ts";
+import { issueForLoopback, issueForUser } from "../certificates.ts";
 import { writeAssets } from "./assets.ts";
 import { acquireState } from "./saved-state.ts";
 
@@ -36,11 +37,11 @@ test("the directory is reused until its content changes, and kubectl gets its ar
 test("the API server uses envtest's keys, keeps its objects over a restart, and exits with its parent", async (t) => {
   const assets = writeAssets(directory, {});
   const [servingCa, clientCa, signer] = [
-    createTestAuthority("serving"),
-    createTestAuthority("clients"),
-    createTestAuthority("tokens"),
+    await createAuthority("serving", 1),
+    await createAuthority("clients", 1),
+    await createAuthority("tokens", 1),
   ];
-  const serving = issueForLoopback(servingCa, "localhost");
+  const serving = await issueForLoopback(servingCa, "localhost");
   const files = {
     "apiserver.crt": serving.certificate,
     "apiserver.key": serving.key,
@@ -56,7 +57,7 @@ test("the API server uses envtest's keys, keeps its objects over a restart, and 
     t.after(() => void child.kill());
     return child;
   };
-  const admin = issueForUser(clientCa, "admin", "system:masters");
+  const admin = await issueForUser(clientCa, "admin", "system:masters");
   async function send(user: KeyAndCertificate | undefined, method: string, path: string, body?: object) {
     const tls = { ca: servingCa.certificate, cert: user?.certificate, key: user?.key, agent: false };
     const options = {
@@ -99,8 +100,11 @@ test("the API server uses envtest's keys, keeps its objects over a restart, and 
   const created = await send(admin, "POST", pods, pod);
   assert.equal(created.status, 201, created.body);
   assert.doesNotMatch(created.body, /serviceAccountName/);
-  assert.equal((await send(issueForUser(clientCa, "guest"), "GET", pods)).status, 403);
-  assert.equal((await send(issueForUser(servingCa, "admin", "system:masters"), "GET", pods)).status, 403);
+  assert.equal((await send(await issueForUser(clientCa, "guest"), "GET", pods)).status, 403);
+  assert.equal(
+    (await send(await issueForUser(servingCa, "admin", "system:masters"), "GET", pods)).status,
+    403,
+  );
   assert.match((await send(admin, "GET", "/.well-known/openid-configuration")).body, /issuer\.test/);
   await assert.rejects(acquireState(etcdUrl), /another API server is using this etcd/);
   // The controllers would have created this account.

@@ -4,6 +4,7 @@ import { createHook } from "node:async_hooks";
 import { existsSync, mkdtempDisposableSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { requestForKey } from "#cluster/pki/signing.ts";
 import { issuedStatus } from "#apiserver/server/certificates/api.test-support.ts";
 import { keyOfStub } from "#apiserver/server/certificates/signing-requests.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
@@ -168,6 +169,7 @@ export class TestNode implements Disposable {
         random,
         recorder,
         metrics,
+        requestForKey,
         nodeName: "n1",
         nodeUid: () => "n1",
         onResponse: () => this.wakeUps++,

@@ -18,7 +18,7 @@ import type { Credential } from "../plan/certificate-files.ts";
 import { recordPodEvent } from "../pod/events.ts";
 import type { Pod } from "../types.ts";
 import { createKeyRequest } from "./key-request.ts";
-import type { KeyRequest } from "./key-request.ts";
+import type { KeyRequest, RequestForKey } from "./key-request.ts";
 
 export interface PodCertificateOptions {
   client: Client;
@@ -26,6 +26,7 @@ export interface PodCertificateOptions {
   logger: Logger;
   random: Random;
   recorder: EventRecorder;
+  requestForKey: RequestForKey;
   nodeName: string;
   /** Undefined until the node is registered. */
   nodeUid: () => string | undefined;
@@ -166,7 +167,7 @@ export class PodCertificate {
   }
 
   async #request(): Promise<void> {
-    const { client, clock, nodeName, nodeUid } = this.#options;
+    const { client, clock, nodeName, nodeUid, requestForKey } = this.#options;
     const { namespace, name, uid } = this.pod.metadata;
     const { signerName, keyType, maxExpirationSeconds, userAnnotations } = this.source;
     const nodeUID = nodeUid();
@@ -176,7 +177,11 @@ export class PodCertificate {
       namespace,
       this.pod.spec.serviceAccountName || "default",
     );
-    const { privateKey, stub } = (this.#nextKey ??= await createKeyRequest(keyType, this.#abort.signal));
+    const { privateKey, stub } = (this.#nextKey ??= await createKeyRequest(
+      keyType,
+      requestForKey,
+      this.#abort.signal,
+    ));
     if (this.#loop.isClosed) return;
     const { metadata } = await client.create<PodCertificateRequest>(podCertificateRequests, {
       apiVersion: "certificates.k8s.io/v1",

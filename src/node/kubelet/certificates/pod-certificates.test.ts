@@ -4,6 +4,7 @@ import { readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import * as fc from "fast-check";
+import { requestForKey } from "#cluster/pki/signing.ts";
 import { stubErrors } from "#apiserver/server/certificates/signing-requests.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { authorityPem } from "#lib/tls/hand-made.test-support.ts";
@@ -45,7 +46,7 @@ test("each key type yields a stub that the API server accepts", async () => {
     ["ECDSAP521", "secp521r1"],
     ["ED25519", "ed25519"],
   ] as const) {
-    const { privateKey, stub } = await createKeyRequest(keyType);
+    const { privateKey, stub } = await createKeyRequest(keyType, requestForKey);
     const { modulusLength, namedCurve = privateKey.asymmetricKeyType } = privateKey.asymmetricKeyDetails!;
     assert.deepEqual([String(modulusLength ?? namedCurve), stubErrors(stub)], [details, []]);
   }
@@ -53,7 +54,10 @@ test("each key type yields a stub that the API server accepts", async () => {
 
 test("a queued RSA key is not generated after its pod was removed", async () => {
   const removal = new AbortController();
-  const [first, queued] = [createKeyRequest("RSA3072"), createKeyRequest("RSA3072", removal.signal)];
+  const [first, queued] = [
+    createKeyRequest("RSA3072", requestForKey),
+    createKeyRequest("RSA3072", requestForKey, removal.signal),
+  ];
   removal.abort();
   await Promise.all([first, assert.rejects(queued, { name: "AbortError" })]);
 });
