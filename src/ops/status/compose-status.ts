@@ -56,7 +56,11 @@ export function composeStatus(name: string, replica: ReplicaStatus, kubelet?: Ku
 export function replicaWarnings(replica: ReplicaStatus): string[] {
   const { corruption, members } = replica;
   const warnings = [...memberWarnings(members), ...slowDiskWarnings(members)];
-  if (replica.ready) warnings.unshift(...(replica.tooOld ?? []).map((name) => explainTooOld(name)));
+  // The upgraded members have a quorum and may have migrated their data, so they must not be told to go back.
+  for (const name of replica.ready ? (replica.tooOld ?? []) : [])
+    warnings.unshift(
+      `${name} is refused because its release is too old; install ${version} there, and run "trivet stop && trivet upgrade && trivet start"`,
+    );
   if (corruption === undefined || isAlone(replica)) return warnings;
   const remedy =
     "the node fetches a new copy automatically once the other members have a quorum, but check its disk";

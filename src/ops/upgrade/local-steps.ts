@@ -74,7 +74,7 @@ export function localSteps(launcher: string, dataDir: string, isCluster = false)
 }
 
 async function gatherFacts(launcher: string, dataDir: string): Promise<NodeFacts> {
-  const { name, role } = requireNode(dataDir);
+  const { name, role, migrations } = requireNode(dataDir);
   const local = readLocalReleases(launcher, dataDir);
   const { releases, installed, running } = local;
   const previous = releases.read("previous");
@@ -94,6 +94,7 @@ async function gatherFacts(launcher: string, dataDir: string): Promise<NodeFacts
     nodeVersion: process.versions.node,
     freeBytes: freeBytes(dataDir),
     storedFormat: readStoredFormat(join(dataDir, "replica/state.db")),
+    isMigrated: migrations !== undefined,
     keys: readKeyFacts(dataDir, role),
     boot: readBootFacts(dataDir, name),
     staged: releases.names().flatMap((each) => /^(.+)_[\da-f]+$/.exec(each)?.[1] ?? []),

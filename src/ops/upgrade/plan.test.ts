@@ -51,7 +51,8 @@ test("an upgrade waits for a key rotation", () => {
 
 const incompatibleCases: [Partial<NodeFacts>, Partial<Target["manifest"]>, RegExp][] = [
   [{ version: "0.4.0" }, {}, /a runs Trivet 0.4.0, .* upgrade all nodes to 0.5.0 first/],
-  [{}, { version: "0.4.0" }, /a downgrade can only go back to 0.5.0/],
+  [{}, { version: "0.4.0" }, /0.4.0 cannot run on the data of 1.0.0/],
+  [{ isMigrated: true }, { version: "0.5.0" }, /0.5.0 cannot run on the data of 1.0.0: .* restore a backup/],
   [{}, { architecture: "arm64" }, /next.deb is for arm64, and a is an amd64 machine/],
   [{ glibc: "2.9" }, { glibcMin: "2.34" }, /needs glibc 2.34 or later, and a has 2.9/],
   [{ storedFormat: 6 }, {}, /up to format 5, and a has stored format 6/],
@@ -78,6 +79,12 @@ for (const [facts, manifest, expected] of incompatibleCases)
 test("a release may skip Kubernetes minor versions if its manifest allows that", () => {
   const ahead = { kubernetesVersion: "1.36.3", kubernetesMin: "1.32" };
   assert.deepEqual(planUpgrade(inputsOf([factsOf("a")], ahead)).errors, []);
+});
+
+test("a node can be downgraded to the previous release before it has migrated, and to a patch release always", () => {
+  assert.deepEqual(planUpgrade(inputsOf([factsOf("a")], { version: "0.5.0" })).errors, []);
+  const patched = factsOf("a", { version: "1.1.1", isMigrated: true });
+  assert.deepEqual(planUpgrade(inputsOf([patched])).errors, []);
 });
 
 test("a staged release needs no additional disk space", () => {

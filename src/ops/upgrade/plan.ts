@@ -2,7 +2,7 @@
  * Decides whether an upgrade may start, and in which order the nodes are upgraded. The plan is a pure function of what
  * the nodes run now, not of recorded progress, so repeating the command resumes an interrupted upgrade.
  */
-import { explainTooOld, isTooOld, previousRelease } from "#lib/base/old-releases.ts";
+import { capabilityOfRelease, explainTooOld, isTooOld } from "#lib/base/old-releases.ts";
 import { kubernetesMin } from "#lib/base/version.ts";
 import { compareVersions, minorOf } from "#release/versions.ts";
 import { quorumRisk } from "./health.ts";
@@ -95,8 +95,9 @@ export function readinessProblem({ name, notReadyReason }: NodeFacts): string | 
 
 function checkAge(node: NodeFacts, version: string): string | undefined {
   if (isTooOld(node.version)) return explainTooOld(node.name, node.version);
-  if (!isTooOld(version)) return undefined;
-  return `a downgrade can only go back to ${previousRelease.version}: to return to ${version}, restore a backup that was taken with that version`;
+  const isEarlier = capabilityOfRelease(version) < capabilityOfRelease(node.version);
+  if (!isTooOld(version) && !(isEarlier && node.isMigrated)) return undefined;
+  return `${version} cannot run on the data of ${node.version}: to return to ${version}, restore a backup that was taken with that version`;
 }
 
 function checkCompatibility(node: NodeFacts, { manifest, package: file }: Target): string | undefined {

@@ -71,6 +71,8 @@ export const factsSchema = v.object({
   freeBytes: v.number(),
   /** The format version of the datastore on disk. Absent if the node has no copy of it. */
   storedFormat: v.optional(v.number()),
+  /** Whether the node has recorded migrations, after which an earlier release must not run on its data. */
+  isMigrated: v.optional(v.boolean()),
   /** This and `boot` are absent if the node is too old, which the plan must still be able to report. */
   keys: v.optional(v.object({ generation: v.number(), isRotating: v.boolean() })),
   /** `obstacle` says why the machine must not be rebooted. */
