@@ -265,7 +265,7 @@ function forgetFormerClusters(): () => void {
   );
 }
 
-/** Computes fault tolerance as nodes before capability 3 did. */
+/** Counts every voter that is online, even one that does not replicate. */
 function countOnlineVoters(): () => void {
   return patchMethod(
     ClusterView.prototype,

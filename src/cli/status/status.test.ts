@@ -21,7 +21,7 @@ const members = ["n1", "n2", "n3"].map((name) => ({
   failureDomain: "",
   witness: false,
 }));
-/** Contains only the fields that 0.1.0 reports. */
+/** Contains only the required fields. */
 const healthy: NodeStatus = {
   ready: true,
   node: "n1",

@@ -57,7 +57,7 @@ export interface Membership {
   setVoters(voters: number): Promise<void>;
   /** Idempotent. Rejects with Forbidden for the last member. */
   remove(id: string): Promise<void>;
-  /** Rejects as `remove` would, or with BadRequest if the leader's release cannot tell. */
+  /** Rejects as `remove` would, but changes nothing. */
   checkRemoval(id: string): Promise<void>;
 }
 

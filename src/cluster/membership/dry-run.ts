@@ -1,6 +1,5 @@
 /** Lets a dry run of a join or a removal run the real code, on a view of the cluster that discards every change. */
 import type { Backend } from "#lib/backend/backend.ts";
-import { ignoreReasons } from "#lib/base/errors.ts";
 import type { AdmissionOptions } from "./admission.ts";
 
 export function withoutEffects(options: AdmissionOptions): AdmissionOptions {
@@ -22,7 +21,7 @@ export function withoutEffects(options: AdmissionOptions): AdmissionOptions {
       hasQuorum: () => membership.hasQuorum(),
       add: async (member) => ({ clusterId: "", member: { ...member, id: "" }, peers: [] }),
       async remove(id) {
-        await membership.checkRemoval(id).catch(ignoreReasons("BadRequest"));
+        await membership.checkRemoval(id);
         removedIds.add(id);
       },
       checkRemoval: (id) => membership.checkRemoval(id),

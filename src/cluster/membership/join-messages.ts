@@ -33,7 +33,7 @@ export const joinRequestSchema = v.object({
   taints: v.exactOptional(v.array(nodeTaintSchema)),
   /** A random value that identifies the host across retries. Only sent with a pre-shared token. */
   claim: v.exactOptional(v.string()),
-  /** Only makes the checks. A release that lacks this field rejects the request for its version. */
+  /** Only makes the checks. */
   dryRun: v.exactOptional(v.boolean()),
 });
 export type JoinRequest = v.InferOutput<typeof joinRequestSchema>;

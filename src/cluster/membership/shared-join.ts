@@ -94,10 +94,7 @@ export async function fetchVerifiedCa(
   const request: ProofRequest = { tokenId: id, nonce: randomBytes(16).toString("hex"), ...kind };
   const response = await postToCluster(endpoint, "join/proof", request).catch((error: unknown) => {
     if (!(error instanceof StatusError && [403, 404].includes(error.code))) throw error;
-    throw new StatusError(
-      "BadRequest",
-      `${endpoint} does not support pre-shared tokens: it runs an older Trivet version or is not a Trivet node`,
-    );
+    throw new StatusError("BadRequest", `${endpoint} is not the API server of a Trivet cluster`);
   });
   if (
     v.is(proofResponseSchema, response) &&

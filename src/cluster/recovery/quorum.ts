@@ -8,7 +8,7 @@ import type { MemberRecord, ReplicaSurvey } from "#datastore/replica/types.ts";
 export interface QuorumResponses {
   /** The log positions of the control-plane nodes that responded, the local node's first. */
   surveys: readonly ReplicaSurvey[];
-  /** The witnesses that responded. They report no log position, and before capability 5 no leader. */
+  /** The witnesses that responded. They report no log position. */
   witnesses: readonly { id: string; name: string; hasLeader: boolean }[];
   /** The members that did not respond. */
   silent: readonly MemberRecord[];

@@ -27,7 +27,7 @@ export interface ConfState {
   votersOutgoing: NodeId[];
   /** The outgoing voters that stay as learners. */
   learnersNext: NodeId[];
-  /** True in every joint configuration. Leaders before capability 4 would otherwise never leave it. */
+  /** True in every joint configuration. Nothing depends on it, but it is part of the stored and transmitted form. */
   autoLeave: boolean;
 }
 

@@ -27,14 +27,6 @@ export function overloadError(): StatusError {
   });
 }
 
-/** The command requires a newer storage format version than the cluster uses. */
-export function notUpgradedError(format: number): StatusError {
-  return new StatusError(
-    "ServiceUnavailable",
-    `etcdserver: not capable: the request requires datastore format ${format}, and not every node has been upgraded to a release that supports it`,
-  );
-}
-
 export function stoppedError(): StatusError {
   return new StatusError("ServiceUnavailable", "etcdserver: server stopped");
 }

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { StatusError } from "#lib/base/errors.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { LatencyTracker } from "./latency.ts";
 
@@ -26,14 +25,9 @@ async function afterProbing(
 
 const flushing = (flushMs: unknown) => (): Uint8Array => Buffer.from(JSON.stringify({ flushMs }));
 
-test("the responses of older releases measure the round trip", async () => {
-  const unknownMethod = (): never => {
-    throw new StatusError("NotImplemented", "unknown RPC method probe");
-  };
-  for (const respond of [() => new Uint8Array(0), unknownMethod]) {
-    const { roundTripMs, flushMs } = await afterProbing(respond, [500, 500]);
-    assert.deepEqual([roundTripMs, flushMs], [500, 0]);
-  }
+test("a probe measures the round trip", async () => {
+  const { roundTripMs, flushMs } = await afterProbing(flushing(0), [500, 500]);
+  assert.deepEqual([roundTripMs, flushMs], [500, 0]);
 });
 
 test("a single late response or a malformed one extends no timeout", async () => {

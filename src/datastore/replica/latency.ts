@@ -3,7 +3,6 @@
  * and probes the others for their flush time and the round-trip time. Only liveness depends on these estimates.
  */
 
-import { hasReason } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import type { NodeId } from "#datastore/raft/types.ts";
 import type { PeerRpc } from "./peers/peer-rpc.ts";
@@ -107,14 +106,10 @@ export class LatencyTracker {
   async #probe(id: NodeId): Promise<PeerLatency> {
     const { clock, call } = this.#options;
     const startedMs = clock.monotonicMs();
-    const body = await call(id, "probe", new Uint8Array(0), probeTimeoutMs).catch((error: unknown) => {
-      // This is a response from an older release, so it still measures a round trip.
-      if (hasReason(error, "NotImplemented")) return new Uint8Array(0);
-      throw error;
-    });
+    const body = await call(id, "probe", new Uint8Array(0), probeTimeoutMs);
     const latency = {
       roundTripMs: clock.monotonicMs() - startedMs,
-      flushMs: body.length === 0 ? 0 : readProbeResponse(body).flushMs,
+      flushMs: readProbeResponse(body).flushMs,
     };
     this.#peers.set(id, latency);
     this.onRoundTrip?.(id, latency.roundTripMs);

@@ -15,7 +15,7 @@ import type { Entry, NodeId } from "#datastore/raft/types.ts";
 import type { Applied } from "#datastore/store/store.ts";
 import { ByteReader, ByteWriter, MalformedError } from "#datastore/store/bytes.ts";
 import type { Command } from "#datastore/store/command.ts";
-import { requiredFormat, readCommand, writeCommand } from "#datastore/store/command.ts";
+import { readCommand, writeCommand } from "#datastore/store/command.ts";
 import { checkFormat, supportedFormats } from "#datastore/store/format.ts";
 import { noLeaderError, overloadError, stoppedError, timeoutError } from "./errors.ts";
 
@@ -74,16 +74,13 @@ export function withCorrectedTime(data: Uint8Array, correct: (timeMs: number) =>
   return new Uint8Array(Buffer.concat([head(correctedMs), data.subarray(head(timeMs).length)]));
 }
 
-/** Throws MalformedError if the proposal cannot be decoded or requires a newer format than the cluster's `format`. */
-export function validateProposal(data: Uint8Array, format: number): void {
-  let record: ProposalRecord;
+/** Throws MalformedError if the proposal cannot be decoded. */
+export function validateProposal(data: Uint8Array): void {
   try {
-    record = decodeProposal(data);
+    decodeProposal(data);
   } catch (cause) {
     throw new MalformedError(`failed to decode proposal: ${String(cause)}`, { cause });
   }
-  if (requiredFormat(record.command) > format)
-    throw new MalformedError("the proposal requires a newer format than the cluster uses");
 }
 
 function openProposal(data: Uint8Array): ByteReader {

@@ -48,7 +48,7 @@ export class ReplicaState {
   readonly #events: StateEvents;
   #confState: ConfState = noMembers;
   #cluster: ClusterState | undefined;
-  #format = 1;
+  #format: number;
   readonly #formats: FormatRange;
   /** Removed members, whose frames are ignored. */
   #removedIds = new Set<NodeId>();
@@ -56,6 +56,7 @@ export class ReplicaState {
   /** Opens the store. Throws FatalError or an SQLite error if it is corrupt. */
   constructor(directory: StateDirectory, formats: FormatRange, events: StateEvents) {
     this.#formats = formats;
+    this.#format = formats.min;
     this.#directory = directory;
     this.#events = events;
     this.#store = this.#attach(directory.open());
@@ -219,9 +220,9 @@ export class ReplicaState {
    * Reloads the cached metadata. Throws FatalError "unsupported" if this release does not support the cluster's format.
    */
   readMembership(): void {
-    this.#format = Number(this.#store.getMeta("format") ?? 1);
+    // A replica that has no copy yet writes what every member can read.
+    this.#format = Number(this.#store.getMeta("format") ?? this.#formats.min);
     checkFormat(this.#format, this.#formats, "the cluster's datastore");
-    this.#store.format = this.#format;
     const confState = this.#store.getMeta("confState");
     const cluster = this.#store.getMeta("cluster");
     if (confState !== undefined) this.#confState = parseConfState(confState);

@@ -27,7 +27,6 @@ import { Raft } from "#datastore/raft/raft.ts";
 import type { ConfChange, ConfState, NodeId, RaftStatus } from "#datastore/raft/types.ts";
 import { ProposalDroppedError } from "#datastore/raft/types.ts";
 import type { Command } from "#datastore/store/command.ts";
-import { requiredFormat } from "#datastore/store/command.ts";
 import { asCorruption, corruptError } from "#datastore/store/corruption.ts";
 import type { Applied, Store } from "#datastore/store/store.ts";
 import { AgreedClock } from "./agreed-clock.ts";
@@ -35,7 +34,7 @@ import type { ApplyOutcome } from "./applier.ts";
 import { Applier } from "./applier.ts";
 import { PeerRpc } from "./peers/peer-rpc.ts";
 import type { ClusterState } from "./cluster-state.ts";
-import { diskFullError, notUpgradedError, stoppedError } from "./errors.ts";
+import { diskFullError, stoppedError } from "./errors.ts";
 import { FormatUpgrader } from "./roles/format-upgrader.ts";
 import type { Frame } from "./peers/frames.ts";
 import { encodeFrame } from "./peers/frames.ts";
@@ -388,7 +387,6 @@ export class Replica {
   async propose(command: Command, leaderTerm?: number): Promise<Applied> {
     if (this.#stopped) throw stoppedError();
     if (this.writeProblem !== undefined && this.#node.role === "leader") throw diskFullError();
-    if (requiredFormat(command) > this.#state.format) throw notUpgradedError(requiredFormat(command));
     const promise = this.proposals.propose(command, this.config.timeoutMs, leaderTerm);
     this.#loop.schedule();
     const applied = await promise;

@@ -54,7 +54,7 @@ export interface RoleDecision {
   text: string;
 }
 
-/** The leader's assessment of a member. It is absent without a leader, and under a leader before capability 3. */
+/** The leader's assessment of a member. It is absent without a leader. */
 export interface MemberAssessment {
   /** The member stores what the leader sends. Only such voters count towards `failuresToQuorumLoss`. */
   replicating?: boolean | undefined;
@@ -76,9 +76,9 @@ export interface ReplicaMemberStatus extends MemberRecord, MemberAssessment {
   isLeader: boolean;
   /** How many entries the member is behind the leader, or -1 if unknown (for a spare, or without a leader). */
   lagEntries: number;
-  /** The member has recently offered to hold the virtual IP; see `standForApi`. Absent at capability 1. */
+  /** The member has recently offered to hold the virtual IP; see `standForApi`. */
   standsForApi?: boolean;
-  /** The median duration of its latest log flushes. Absent below 50 ms, and for a member before capability 4. */
+  /** The median duration of its latest log flushes. Absent below 50 ms. */
   flushMs?: number;
 }
 
@@ -249,7 +249,7 @@ export interface ReplicaHandle {
   ): Promise<JoinGrant>;
   /** Removes a member permanently, so its ID cannot be reused. Idempotent. The last voter cannot be removed. */
   removeMember(id: string): Promise<void>;
-  /** Rejects as `removeMember` would, but changes nothing. A leader before capability 5 rejects with BadRequest. */
+  /** Rejects as `removeMember` would, but changes nothing. */
   checkRemoval(id: string): Promise<void>;
   /** Changes a member's addresses, name or failure domain. */
   updateMember(id: string, change: Partial<Omit<MemberRecord, "id">>): Promise<void>;

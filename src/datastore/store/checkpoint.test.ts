@@ -19,6 +19,7 @@ import { after, test } from "node:test";
 import { DatabaseSync } from "node:sqlite";
 import type { FlushedFile } from "./checkpoint.ts";
 import { Checkpointer } from "./checkpoint.ts";
+import { MemoryValueDisk } from "./memory-value-disk.ts";
 import { SnapshotReader } from "./snapshot.ts";
 import { Store } from "./store.ts";
 import { openDatabase } from "./tables.ts";
@@ -27,6 +28,8 @@ const directory = mkdtempSync(join(tmpdir(), "trivet-checkpoint-"));
 after(() => rmSync(directory, { recursive: true }));
 const sectorBytes = 512;
 const files = ["state.db", "state.db-wal"];
+/** Keeps all values in the database. */
+const values = new MemoryValueDisk(4096, Infinity);
 
 /** A disk on which only flushed data is sure to survive. */
 class LossyDisk {
@@ -157,7 +160,7 @@ for (const seed of [1, 2, 3]) {
     const disk = new LossyDisk(`disk${seed}`, seed);
     const path = join(disk.path, "state.db");
     const database = openDatabase(path);
-    const store = new Store(path, { database });
+    const store = new Store(path, { database, values });
     const expected = new Expected();
     const step = (count: number) => {
       putSome(store, count);
@@ -210,12 +213,12 @@ for (const seed of [1, 2, 3]) {
 test("a power cut during the first checkpoints of a reopened store loses no durable data", async () => {
   const disk = new LossyDisk("reopened", 4);
   const path = join(disk.path, "state.db");
-  const closed = new Store(path);
+  const closed = new Store(path, { values });
   putSome(closed, 5);
   closed.close();
   disk.settle();
   const database = openDatabase(path);
-  const store = new Store(path, { database });
+  const store = new Store(path, { database, values });
   const expected = new Expected();
   expected.record(store);
   const checkpointer = new Checkpointer(path, database, () => undefined, undefined, disk.open);
@@ -258,7 +261,7 @@ test("a checkpoint on a full disk leaves SQLite's flushes turned on", async () =
 test("a checkpoint runs alongside writes, and a snapshot reader only delays the WAL truncation", async () => {
   const path = join(directory, "reader.db");
   const database = openDatabase(path);
-  const store = new Store(path, { database });
+  const store = new Store(path, { database, values });
   const limits = { walBytes: 100_000, largeWalBytes: 0, restBytes: 1 << 20, maxWalBytes: 10 << 20 };
   const checkpointer = new Checkpointer(path, database, () => undefined, limits);
   await checkpointer.run({ onDurable: () => undefined, onPauseWrites: () => undefined });

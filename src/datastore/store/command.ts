@@ -19,22 +19,7 @@ export type Command = { timeMs: number } & (
   | { type: "leaseRevoke"; id: string; fenceTerm?: number }
 );
 
-/**
- * Returns the minimum storage format version (format.ts) for a command. A replica of an older release would crash on a
- * command that it cannot decode, so every new command type needs a new format.
- */
-export function requiredFormat({ type }: Command): number {
-  return sinceFormat[type];
-}
-
-const sinceFormat: Record<Command["type"], number> = {
-  transact: 1,
-  compact: 1,
-  note: 1,
-  leaseGrant: 2,
-  leaseRevoke: 2,
-};
-
+/** A replica crashes on a command that it cannot decode, so a new type needs a new format (format.ts). */
 const types = ["transact", "compact", "note", "leaseGrant", "leaseRevoke"] as const;
 
 export function writeCommand(out: ByteWriter, command: Command): void {

@@ -53,7 +53,6 @@ commands.push({ type: "leaseRevoke", timeMs: 0, id: "2" }, { type: "compact", ti
 
 function open(directory: string): Store {
   const store = new Store(join(directory, "state.db"));
-  store.format = supportedFormats.max;
   return store;
 }
 

@@ -13,25 +13,20 @@ export interface FormatRange {
 
 /**
  * The formats of this release. Increase `max` with any change to a file or message that older releases cannot read.
- * - 2: leases (see `requiredFormat` in command.ts).
- * - 3: large values are stored in separate files (value-files.ts).
- * - 4: the `newer` table may point to a key's latest row (tables.ts).
- * - 5: objects may be encrypted.
+ * Format 5 differs from 4 only in that objects may be encrypted.
  */
-export const supportedFormats: FormatRange = { min: 1, max: 5 };
+export const supportedFormats: FormatRange = { min: 4, max: 5 };
 
 /** The first format that allows encryption. An older API server would try to parse an encrypted value as an object. */
 export const encryptionFormat = 5;
 
-/** Throws FatalError "unsupported" if `found` is outside the supported formats. */
+/** Throws FatalError "unsupported" if `found` is newer than the supported formats. */
 export function checkFormat(found: number, formats: FormatRange, subject: string): void {
-  const { min, max } = formats;
-  if (found >= min && found <= max) return;
-  const release = found > max ? "a newer" : "an older";
+  if (found <= formats.max) return;
   throw new FatalError(
     "unsupported",
     `${subject} has format ${found}, but this release supports ${describeFormats(formats)}: ` +
-      `use ${release} release of Trivet, or restore a backup into an empty data directory`,
+      "use a newer release of Trivet, or restore a backup into an empty data directory",
   );
 }
 

@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { after, test } from "node:test";
-import { supportedFormats } from "./format.ts";
 import { queryState } from "./query.ts";
 import type { StateQueryResult, StateQuery } from "#lib/base/state-query.ts";
 import { Store } from "./store.ts";
@@ -13,7 +12,6 @@ const directory = mkdtempSync(join(tmpdir(), "trivet-query-"));
 const path = join(directory, "state.db");
 const startMs = Date.parse("2026-01-01T00:00:00Z");
 const store = new Store(path);
-store.format = supportedFormats.max;
 after(() => {
   store.close();
   rmSync(directory, { recursive: true });

@@ -1,4 +1,4 @@
-/** Writes histories with wrong clocks that no leader has corrected, as in a small cluster or an earlier release. */
+/** Writes histories with wrong clocks that no leader has corrected, as in a small cluster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";

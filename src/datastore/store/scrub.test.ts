@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FatalError } from "#lib/base/errors.ts";
-import { supportedFormats } from "./format.ts";
 import { Store } from "./store.ts";
 import { openDatabase } from "./tables.ts";
 
@@ -13,7 +12,6 @@ const value = Buffer.from("some value that will be damaged");
 function createStore(): { store: Store; run: (sql: string) => void; reported: Error[] } {
   const database = openDatabase(":memory:");
   const store = new Store(":memory:", { database });
-  store.format = supportedFormats.max;
   store.batch(() => {
     for (let at = 0; at < 60; at++) {
       const put = { type: "put", key: `/k${at % 20}`, value } as const;

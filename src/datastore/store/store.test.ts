@@ -12,7 +12,6 @@ import type { Transaction, WatchEvent } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Command } from "./command.ts";
 import { decodeCommand, encodeCommand } from "./command.ts";
-import { supportedFormats } from "./format.ts";
 import { SnapshotReader } from "./snapshot.ts";
 import { FileStateDirectory, MemoryStateDirectory } from "./state-directory.ts";
 import { Store } from "./store.ts";
@@ -81,45 +80,39 @@ const transactionArbitrary: fc.Arbitrary<Transaction> = fc.record({
 
 test("the store and the memory backend agree on every transaction, event, past range and compaction", async () => {
   await fc.assert(
-    fc.property(
-      fc.array(transactionArbitrary, { maxLength: 12 }),
-      fc.nat(12),
-      fc.nat(12),
-      async (list, compactAt, newFormatAt) => {
-        const store = new Store(":memory:");
-        const memory = new MemoryBackend();
-        const expected: WatchEvent[] = [];
-        memory.watch(
-          { key: "\0", end: "\0", fromRevision: 2 },
-          { onEvents: (events) => void expected.push(...events), onEnd: () => undefined },
+    fc.property(fc.array(transactionArbitrary, { maxLength: 12 }), fc.nat(12), async (list, compactAt) => {
+      const store = new Store(":memory:");
+      const memory = new MemoryBackend();
+      const expected: WatchEvent[] = [];
+      memory.watch(
+        { key: "\0", end: "\0", fromRevision: 2 },
+        { onEvents: (events) => void expected.push(...events), onEnd: () => undefined },
+      );
+      const seen: WatchEvent[] = [];
+      for (const transaction of list) {
+        const expectedResult = await memory.transact(transaction).catch((error: unknown) => error as Error);
+        if (expectedResult instanceof Error) continue;
+        const { result, events } = store.batch(() =>
+          store.apply(store.position.index + 1, 1, { type: "transact", timeMs: 0, transaction }),
         );
-        const seen: WatchEvent[] = [];
-        for (const [at, transaction] of list.entries()) {
-          if (at === newFormatAt) store.format = supportedFormats.max;
-          const expectedResult = await memory.transact(transaction).catch((error: unknown) => error as Error);
-          if (expectedResult instanceof Error) continue;
-          const { result, events } = store.batch(() =>
-            store.apply(store.position.index + 1, 1, { type: "transact", timeMs: 0, transaction }),
-          );
-          seen.push(...events);
-          assert.deepEqual(normalize(result), normalize(expectedResult));
-        }
-        await new Promise((resolve) => setImmediate(resolve));
-        assert.deepEqual(normalize(seen), normalize(expected));
-        const history = store.events({ key: "\0", end: "\0" }, 2, 1e6).events;
-        assert.deepEqual(normalize(history), normalize(expected));
-        const compact = Math.min(compactAt, store.revision);
-        if (compact > 0) {
-          await memory.compact(compact);
-          compactAll(store, compact);
-        }
-        for (let revision = compact; revision <= store.revision; revision++) {
-          const request = { key: "\0", end: "\0", revision };
-          assert.deepEqual(normalize(store.read(request)), normalize(await memory.range(request)));
-        }
-        store.close();
-      },
-    ),
+        seen.push(...events);
+        assert.deepEqual(normalize(result), normalize(expectedResult));
+      }
+      await new Promise((resolve) => setImmediate(resolve));
+      assert.deepEqual(normalize(seen), normalize(expected));
+      const history = store.events({ key: "\0", end: "\0" }, 2, 1e6).events;
+      assert.deepEqual(normalize(history), normalize(expected));
+      const compact = Math.min(compactAt, store.revision);
+      if (compact > 0) {
+        await memory.compact(compact);
+        compactAll(store, compact);
+      }
+      for (let revision = compact; revision <= store.revision; revision++) {
+        const request = { key: "\0", end: "\0", revision };
+        assert.deepEqual(normalize(store.read(request)), normalize(await memory.range(request)));
+      }
+      store.close();
+    }),
     { numRuns: 150 },
   );
 });
@@ -294,11 +287,14 @@ test("a failed batch does not roll back earlier uncommitted batches", () => {
   assert.equal(new SnapshotReader(store).position.index, 3);
 });
 
+/** Too large for a value file of MemoryStateDirectory, so it fills the database. */
+const inlineValue = "x".repeat(5000);
+
 test("a full disk loses no applied entry and does not block reads", () => {
   const state = new MemoryStateDirectory();
   const store = state.open();
   store.flush();
-  const big = "x".repeat(3000);
+  const big = inlineValue;
   store.readLogEntry = (index) => ({ term: 1, command: commandOf(putOf(`k${index}`, big)) });
   state.full = true;
   let applied = 0;
@@ -322,7 +318,7 @@ test("without access to the log, a full disk reverts the store to the last commi
   applyAll(store, [putOf("a", "1")]);
   store.flush();
   state.full = true;
-  assert.throws(() => applyAll(store, Array(100).fill(putOf("a", "x".repeat(3000)))), /full/);
+  assert.throws(() => applyAll(store, Array(100).fill(putOf("a", inlineValue))), /full/);
   assert.equal(store.position.index, 1);
   assert.equal(store.read({ key: "a" }).kvs[0]?.version, 1);
 });

@@ -142,8 +142,6 @@ export class Store implements TransactionState, WatchHistory {
   readonly #values: ValueFiles | undefined;
   /** The open snapshot readers. Invariant: no value file is deleted while there is one. */
   readonly #readers = new Set<object>();
-  /** Whether the cluster's format allows writing to the `newer` table. */
-  #usesNewerTable = false;
   /** Invariant: keys change only within a batch, and a batch is never partly committed. */
   #inBatch = false;
   /** The events of the command that is being applied. Invariant: empty between commands. */
@@ -237,12 +235,6 @@ export class Store implements TransactionState, WatchHistory {
   #recordStateChecksum(): void {
     const { index, checksum } = this.#position;
     this.#stateChecksums[index % keptStateChecksums] = checksum ^ this.#index.digests.existing;
-  }
-
-  /** Sets the cluster's format, so that the store writes nothing that an older member could not read. */
-  set format(format: number) {
-    if (this.#values !== undefined) this.#values.enabled = format >= 3;
-    this.#usesNewerTable = format >= 4;
   }
 
   get position(): Readonly<StorePosition> {
@@ -463,7 +455,7 @@ export class Store implements TransactionState, WatchHistory {
     };
     this.#append(kv, row, (id) => {
       if (row?.version === 0) removeGone.run(key);
-      if (row !== undefined && row.version > 0 && this.#usesNewerTable) setNewest.run(row.named, id);
+      if (row !== undefined && row.version > 0) setNewest.run(row.named, id);
       else setCurrent.run(key, id);
     });
     this.#events.push(previous === undefined ? { type: "put", kv } : { type: "put", kv, previous });

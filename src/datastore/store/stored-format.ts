@@ -6,14 +6,14 @@ import { existsSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 
 /**
- * Returns the format that a release must support to open the database, or undefined if the file does not exist. The
- * database may be in use.
+ * Returns the format that a release must support to open the database, or undefined if the file does not exist or has
+ * no copy of the data yet. The database may be in use.
  */
 export function readStoredFormat(path: string): number | undefined {
   return readStored(path, (database) => {
     const clusterFormat = database.prepare("SELECT value FROM meta WHERE name = 'format'").get()?.["value"];
     const schemaFormat = database.prepare("PRAGMA user_version").get()?.["user_version"];
-    return Math.max(Number(clusterFormat ?? 1), Number(schemaFormat));
+    return clusterFormat === undefined ? undefined : Math.max(Number(clusterFormat), Number(schemaFormat));
   });
 }
 

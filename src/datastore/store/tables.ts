@@ -97,7 +97,7 @@ function initialize(database: DatabaseSync, path: string, synchronous: "NORMAL" 
   `);
 }
 
-/** The format that introduced the current schema. */
+/** The version of the schema. A changed schema gets the number of the format that introduces it. */
 const schemaFormat = 1;
 
 /** Checks the schema version in SQLite's header, which determines whether the tables can be read at all. */

@@ -8,7 +8,6 @@ import type { DatabaseSync } from "node:sqlite";
 import { after, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { FatalError } from "#lib/base/errors.ts";
-import { supportedFormats } from "./format.ts";
 import { MemoryValueDisk } from "./memory-value-disk.ts";
 import { SnapshotReader } from "./snapshot.ts";
 import { Store } from "./store.ts";
@@ -30,7 +29,6 @@ function open(disk: MemoryValueDisk, database: DatabaseSync, onFlush?: () => voi
     values: disk,
     ...(onFlush === undefined ? {} : { onFlush }),
   });
-  store.format = supportedFormats.max;
   return store;
 }
 
@@ -175,7 +173,6 @@ test("on a real disk, values survive a reopen, a truncated file is detected, and
   const values = `${path}-values`;
   const write = (count: number) => {
     const store = new Store(path);
-    store.format = supportedFormats.max;
     for (let at = 0; at < count; at++) {
       const value = new Uint8Array(1 << 20).fill(at);
       const transaction = {
@@ -205,20 +202,6 @@ test("on a real disk, values survive a reopen, a truncated file is detected, and
   for (const suffix of ["", "-wal", "-shm"]) rmSync(path + suffix, { force: true });
   new Store(path).close();
   assert.ok(!existsSync(join(values, "00000001")), "the orphaned file is deleted");
-});
-
-test("values are stored inline until the cluster's format supports value files", () => {
-  const disk = new MemoryValueDisk();
-  const store = new Store(":memory:", { database: openDatabase(":memory:"), values: disk });
-  store.format = 2;
-  put(store, "a");
-  store.commit();
-  assert.deepEqual(disk.list(), []);
-  store.format = 3;
-  put(store, "a");
-  store.commit();
-  assert.deepEqual(disk.list(), [1]);
-  check(store);
 });
 
 function scrubErrors(store: Store): Error[] {

@@ -76,8 +76,6 @@ export class ValueFiles {
   #moving: { file: number; at: number } | undefined;
   /** Files that defragmentation skips because they are corrupt. */
   readonly #unreadable = new Set<number>();
-  /** Set once the cluster's format supports value files. */
-  enabled = false;
 
   constructor(disk: ValueDisk, statements: Statements) {
     this.#disk = disk;
@@ -99,7 +97,7 @@ export class ValueFiles {
   reserve(sizeBytes: number): number | undefined {
     const neededBytes = headerBytes + sizeBytes;
     const isSmall = sizeBytes < this.#disk.minValueBytes || neededBytes > this.#fileBytes;
-    if (!this.enabled || this.#flush !== undefined || isSmall) return undefined;
+    if (this.#flush !== undefined || isSmall) return undefined;
     let number = this.#activeFile;
     let usedBytes = this.#files.get(number)?.usedBytes ?? this.#fileBytes;
     if (usedBytes + neededBytes > this.#fileBytes) [number, usedBytes] = [number + 1, 0];
@@ -221,7 +219,7 @@ export class ValueFiles {
 
   /** Whether some file consists of less than half live values. */
   get needsDefragment(): boolean {
-    return this.enabled && (this.#moving !== undefined || this.#findSparseFile() !== undefined);
+    return this.#moving !== undefined || this.#findSparseFile() !== undefined;
   }
 
   /** Moves some live values from a sparse file to the end. Must be called within a batch. */

@@ -151,7 +151,7 @@ export interface MemberStatus {
   isLeader: boolean;
   /** host:port of this node's API server; empty for a witness. */
   apiAddress: string;
-  /** True if the member recently reported that it can hold the API's virtual IP. Absent at capability 1. */
+  /** True if the member recently reported that it can hold the API's virtual IP. */
   standsForApi?: boolean;
 }
 

@@ -20,7 +20,7 @@ export const systemDirectories = [
 const cniDirectories = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni", "/usr/local/lib/cni"];
 export const cniPlugins = ["host-local", "bridge", "loopback", "portmap"] as const;
 
-/** Where each kind of package has its containerd and runc. Earlier releases take `runtime` for the whole archive's. */
+/** Where each kind of package has its containerd and runc. */
 export const containerdDirectories = { archive: "runtime/bin", deb: "containerd" };
 
 /** Returns the directory in which the release archive bundles the host tools, or undefined for other installations. */

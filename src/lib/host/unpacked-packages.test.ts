@@ -57,7 +57,7 @@ describe("unpacked packages", { skip: !findExecutable("apt-get") && needs.debian
     assert.deepEqual(await findPackageUpdates(dir), []);
   });
 
-  test("what an earlier release has unpacked counts as outdated", async () => {
+  test("a package without a recorded version counts as outdated", async () => {
     rmSync(join(dir, "package", versionsFile));
     refreshHostLists();
     assert.deepEqual(await findPackageUpdates(dir), [{ name: "server", from: undefined, to: "1:1.9-1" }]);

@@ -14,7 +14,7 @@ import { ProcessError, execute, run } from "./subprocess.ts";
 
 export interface PackageUpdate {
   name: string;
-  /** Undefined if a node before capability 4 unpacked it. */
+  /** Undefined if the unpacked version is not recorded. */
   from: string | undefined;
   to: string;
 }

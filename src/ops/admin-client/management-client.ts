@@ -21,7 +21,7 @@ export async function queryManagement<T>(
   return validate(schema, await callManagement(...call), `the response to ${call[2].split("?")[0]}`);
 }
 
-/** Matches the response of a release that does not have the route, or of a node that has not installed it yet. */
+/** Matches the response of a starting node, which has not installed the route yet. */
 export function isUnknownRoute(error: unknown): boolean {
   return error instanceof StatusError && error.code === 404;
 }

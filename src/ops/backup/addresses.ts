@@ -4,5 +4,5 @@
  */
 
 export const stateSecret = { namespace: "kube-system", name: "trivet-backups" };
-/** The route under /trivet/v1/. It must not start with "backup", or an older node would respond with a backup. */
+/** The route under /trivet/v1/. */
 export const routeName = "scheduled-backups";

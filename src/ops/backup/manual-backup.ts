@@ -27,8 +27,7 @@ const resultSchema = v.object({
 type ManualBackup = v.InferOutput<typeof resultSchema>;
 const takeResponse = v.union([resultSchema, v.object({ progress: v.string() })]);
 
-/** Nodes before capability 3 respond only when the backup has finished or timed out. */
-const timeoutMs = 5 * 3_600_000;
+const requestTimeoutMs = 60_000;
 
 export async function takeManualBackup(
   context: OperationContext,
@@ -61,7 +60,7 @@ export async function takeManualBackup(
           {
             volumeProcess,
             report,
-            signal: AbortSignal.timeout(Math.max(timeoutMs, timeoutHours({ volumes }) * 3_600_000)),
+            signal: AbortSignal.timeout(Math.max(5, timeoutHours({ volumes })) * 3_600_000),
           },
         );
     if (isConfigured && destination.type === "directory")
@@ -105,13 +104,10 @@ async function requestBackup(
       "POST",
       routeName,
       body,
-      timeoutMs,
+      requestTimeoutMs,
       endpoints,
     );
-    if ("backup" in response)
-      return request.volumes && response.volumeReport === undefined
-        ? { ...response, warning: "the node's release cannot back up volume data" }
-        : response;
+    if ("backup" in response) return response;
     if (response.progress !== "" && response.progress !== reported) report(response.progress);
     reported = response.progress;
   }

@@ -54,10 +54,7 @@ export async function readPolicy(dataDir: string): Promise<PolicyResponse> {
     return await queryManagement(policyResponse, dataDir, "GET", routeName);
   } catch (cause) {
     if (!isUnknownRoute(cause)) throw cause;
-    throw new Error(
-      'the node is still starting, or runs a release without scheduled backups: see "trivet status"',
-      { cause },
-    );
+    throw new Error('the node is still starting: see "trivet status"', { cause });
   }
 }
 

@@ -25,7 +25,7 @@ const takeRequestSchema = v.object({
   volumes: v.optional(v.boolean()),
   /**
    * With an ID, the response may be a progress report, and the client repeats the request. A backup can take longer than
-   * the API server's request timeout. Nodes before capability 3 ignore the ID.
+   * the API server's request timeout.
    */
   id: v.exactOptional(v.string()),
 });

@@ -36,7 +36,7 @@ export function parseSchedule(text: string): Schedule | undefined {
 }
 
 /** Rewrites crontab's day of week 7 as 0. The CronJob parser accepts only 0 for Sunday. */
-export function withSundayAsZero(schedule: string): string {
+function withSundayAsZero(schedule: string): string {
   const sundayInLastField = /(?<=[\s,])(?:([0-7])-)?0?7(?:\/([1-7]))?(?=(?:,\S*)?$)/g;
   return schedule.replace(sundayInLastField, (_, first: string = "7", step: string = "1") => {
     const days: number[] = [];

@@ -7,7 +7,7 @@ import { destinationLocation, requirePassphrase } from "./policy.ts";
 import { parseRetention, formatRetention } from "./retention.ts";
 import type { BucketSettings } from "./s3/bucket-settings.ts";
 import { resolveBucket } from "./s3/bucket-settings.ts";
-import { parseSchedule, withSundayAsZero } from "./schedule.ts";
+import { parseSchedule } from "./schedule.ts";
 
 export interface BackupSettings extends BucketSettings {
   schedule?: string | undefined;
@@ -32,8 +32,7 @@ export function resolvePolicy(settings: BackupSettings, current: Policy, environ
   const volumes = settings.volumes ?? current.volumes;
   if (volumes) requirePassphrase({ passphrase });
   return {
-    // Nodes before capability 3 must be able to parse the stored schedule.
-    schedule: withSundayAsZero(schedule),
+    schedule,
     keep: settings.keep === undefined ? current.keep : parseRetention(String(settings.keep)),
     destination: resolveDestination(settings, current.destination, environment),
     ...(passphrase === undefined ? {} : { passphrase }),

@@ -12,7 +12,7 @@ export interface Member {
   online: boolean;
   /**
    * `replicating` means that the member stores what the leader sends, and `mayFail` that writes would continue without
-   * it. Both are absent if there is no leader, or if the leader predates capability 3.
+   * it. Both are absent if there is no leader.
    */
   replicating?: boolean;
   mayFail?: boolean;

@@ -11,7 +11,7 @@ import { digestsInArchive } from "#node/kubelet/images/archive-file.ts";
 import { LocalImages } from "#node/kubelet/image-sharing/local-images.ts";
 import { stageImage } from "#node/kubelet/image-sharing/staging.ts";
 import { requestKubelet } from "#node/kubelet/image-sharing/blob-transfer.ts";
-import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import {
   beingCopied,
   catalogueSchema,
@@ -159,10 +159,7 @@ async function requireCatalog(dataDir: string): Promise<Catalogue> {
 }
 
 function readSharingState(dataDir: string): Promise<State | undefined> {
-  return callKubelet(dataDir, "GET", "state", stateSchema).catch((error: unknown) =>
-    // Only a kubelet from an older release rejects this request.
-    error instanceof StatusError ? { isDisabled: true, catalogue: undefined, refusals: {} } : undefined,
-  );
+  return callKubelet(dataDir, "GET", "state", stateSchema).catch(() => undefined);
 }
 
 async function callKubelet<T>(dataDir: string, method: string, route: string, schema: Schema<T>): Promise<T> {

@@ -6,7 +6,7 @@ import * as v from "valibot";
 import { authorsRoute } from "#apiserver/audit/authors.ts";
 import type { Author } from "#apiserver/audit/authors.ts";
 import { NotRunningError, StatusError } from "#lib/base/errors.ts";
-import { isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
+import { queryManagement } from "#ops/admin-client/management-client.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 
 const authorList = v.array(v.object({ revision: v.number(), user: v.string(), as: v.optional(v.string()) }));
@@ -29,8 +29,7 @@ export async function queryAuthors(
       const endpoints = name === status.node ? undefined : [apiAddress];
       if (!online && endpoints !== undefined) return undefined;
       return queryManagement(authorList, dataDir, "GET", path, undefined, timeoutMs, endpoints).catch(
-        // A release without an audit log has no such route.
-        (error: unknown) => (isUnknownRoute(error) ? [] : ignoreUnavailable(error)),
+        ignoreUnavailable,
       );
     }),
   );

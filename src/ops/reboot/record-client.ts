@@ -6,7 +6,7 @@ import type { Reboot } from "./record.ts";
 
 const responseSchema = v.object({ reboot: v.optional(rebootSchema) });
 
-/** A node before capability 5 has no record. */
+/** Also returns undefined while the node is starting. */
 export async function readReboot(dataDir: string, timeoutMs?: number): Promise<Reboot | undefined> {
   try {
     return (await queryManagement(responseSchema, dataDir, "GET", rebootRoute, undefined, timeoutMs)).reboot;

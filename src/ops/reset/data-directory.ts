@@ -72,7 +72,7 @@ const userData: Record<string, (name: string, directory: string) => boolean> = {
 };
 
 /**
- * Sets of paths that identify a data directory. `serve` and nodes before capability 3 write no marker. A single common name
+ * Sets of paths that identify a data directory. `serve` writes no marker. A single common name
  * is not enough: /etc also contains `pki`, `cni` and `containerd`.
  */
 const signatures = [

@@ -60,7 +60,7 @@ export function findOtherNode(dataDir: string): string | undefined {
     .flatMap((each) => dataDirOf(each) ?? [])
     .find((each) => !isSameDirectory(each, dataDir));
   if (running !== undefined) return running;
-  // A node before capability 5 writes no record.
+  // The record is written when a node starts, so a node that is stopped can lack it.
   const owner = readOwner() ?? [dataDir, defaultDataDir].find(hasRunPods);
   return owner === undefined || isSameDirectory(owner, dataDir) ? undefined : owner;
 }

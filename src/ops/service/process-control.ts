@@ -22,7 +22,7 @@ export const renewalSignal = "SIGUSR2";
 export const shutdownSignal = "SIGPWR";
 /**
  * Makes a node withdraw from fencing, as the first step of a stop. A withdrawal needs a quorum, so when a whole cluster
- * stops, all nodes must withdraw before the first one exits. Nodes before capability 5 ignore the signal.
+ * stops, all nodes must withdraw before the first one exits.
  */
 export const withdrawalSignal = "SIGURG";
 /** How long a node may take to stop gracefully. */

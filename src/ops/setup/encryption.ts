@@ -65,6 +65,6 @@ async function call<T>(
     );
   } catch (cause) {
     if (!isUnknownRoute(cause)) throw cause;
-    throw new Error('the node runs a release without encryption at rest: see "trivet status"', { cause });
+    throw new Error('the node is still starting: see "trivet status"', { cause });
   }
 }

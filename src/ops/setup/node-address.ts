@@ -29,7 +29,7 @@ export async function resolveStartupAddress(
   if (identity.ports.peer === 0) return identity;
   // The previous process may have crashed while the host was offline.
   await releaseAddress();
-  // Before capability 4, a node that was created offline got this address, at which pods cannot reach the API server.
+  // Pods cannot reach the API server at this address, so a node keeps it only if the user chose it.
   if (identity.address === "127.0.0.1" && identity.addressGiven !== true)
     return changeAddress(
       dataDir,

@@ -257,7 +257,7 @@ test("an api-address that was never stored is not reverted, which would remove t
   assert.deepEqual(plan(undefined).changes, []);
 });
 
-test("a range that an earlier release stored with host bits is unchanged", async (t) => {
+test("a range that is stored with host bits is unchanged", async (t) => {
   const { dataDir, up } = await setUp(t);
   const identity = readIdentity(dataDir)!;
   writeIdentity(dataDir, { ...identity, settings: { ...identity.settings, clusterCidr: "10.42.1.0/16" } });

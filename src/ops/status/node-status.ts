@@ -36,7 +36,7 @@ const member = v.object({
   online: v.boolean(),
   /**
    * `replicating` means that the member stores what the leader sends, and `mayFail` that writes would continue without
-   * it. Both are absent if there is no leader, or if the leader predates capability 3.
+   * it. Both are absent if there is no leader.
    */
   replicating: v.exactOptional(v.boolean()),
   mayFail: v.exactOptional(v.boolean()),
@@ -54,7 +54,7 @@ export const backupStatusSchema = v.object({
   last: v.exactOptional(
     v.object({ name: v.string(), time: v.string(), sizeBytes: v.number(), nodes: v.exactOptional(strings) }),
   ),
-  /** Whether the last backup is in a bucket or on a network file system. Nodes before capability 4 do not report it. */
+  /** Whether the last backup is in a bucket or on a network file system. */
   remote: v.exactOptional(v.boolean()),
   problems: strings,
 });

@@ -18,7 +18,7 @@ import { chooseTailDamage } from "./tail-damage.ts";
 /**
  * - `running`, `stopped`, `killed`: the state of the member when its file changes.
  * - `needed`: only it and one other member have the last writes. Both crash, and it starts first, with the third.
- * - `unnoticed`: it loses keys under a release without digests, so only a comparison with the others can tell.
+ * - `unnoticed`: it loses keys and its digests, so only a comparison with the others can tell.
  */
 const moments = [
   "running",

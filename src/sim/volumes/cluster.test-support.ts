@@ -70,8 +70,6 @@ export class VolumeCluster {
   nodeName = "a";
   /** Runs once, between the next undo command's plan and its execution. */
   beforeExecution: (() => Promise<unknown>) | undefined;
-  /** Makes the node handle calls like release 0.2.0, which has no trash. */
-  isOldRelease = false;
   readonly #directory = mkdtempSync(join(tmpdir(), "trivet-volumes-"));
   readonly #dataDir = join(this.#directory, "node");
   readonly #clock = new SimulatedClock();
@@ -270,11 +268,10 @@ export class VolumeCluster {
       const call = subresource.split("/").at(-1)!;
       // The real free space differs between runs.
       if (call === "room") return { state: "done", result: 2 ** 30 } as never;
-      if (call === "untrash" && (this.isOldRelease || this.#unguarded === "trash"))
+      if (call === "untrash" && this.#unguarded === "trash")
         throw new StatusError("NotFound", "unknown storage call");
-      const request = this.isOldRelease ? { ...body, keepForMs: 0 } : body;
       return (await schedule(() =>
-        new StorageCallHandler(this.store, this.#clock).handle(call, request),
+        new StorageCallHandler(this.store, this.#clock).handle(call, body),
       )) as never;
     };
     return { ...client, post };

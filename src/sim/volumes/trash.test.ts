@@ -159,16 +159,6 @@ test("the data is found on the node that served the volume last", async (t) => {
   await assertRestored();
 });
 
-test("a node that was rolled back to 0.2.0 returns the data in its trash", async (t) => {
-  const { cluster, remove, assertRestored } = await start(t);
-  await remove(claims, "data");
-  cluster.isOldRelease = true;
-  await cluster.undo("undelete pvc data");
-  cluster.isOldRelease = false;
-  for (let seconds = 0; seconds < 60; seconds += 2) await cluster.settle();
-  await assertRestored();
-});
-
 test("an ephemeral volume skips the trash", async (t) => {
   const { states, remove } = await start(t, deployments, deployment("web"));
   await remove(deployments, "web");

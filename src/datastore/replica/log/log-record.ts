@@ -65,9 +65,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): SegmentHeader | undefine
   const view = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (view.length < segmentHeaderBytes || view.readUInt32LE(0) !== segmentMagic) return undefined;
   if (view.readUInt32LE(28) !== crc32(view.subarray(0, 28))) return undefined;
-  // The earliest releases wrote 0 here, which means format 1.
-  const format = Math.max(view.readUInt16LE(16), 1);
-  return { number: view.readUIntLE(4, 6), format, chain: view.readUInt32LE(12) };
+  return { number: view.readUIntLE(4, 6), format: view.readUInt16LE(16), chain: view.readUInt32LE(12) };
 }
 
 /** Returns a record's size on disk. Records are aligned to 8 bytes. */
@@ -104,7 +102,7 @@ export interface DecodedRecord {
   record: LogRecord;
   chain: number;
   sizeBytes: number;
-  /** Whether its writer also wrote markers. Nodes before capability 5 neither write nor read them. */
+  /** Whether its writer also wrote markers. A stored log can lack them, and is read before any migration runs. */
   hasMarkers: boolean;
 }
 

@@ -145,9 +145,9 @@ export class FrameDispatcher {
   }
 
   #onForward(from: NodeId, frame: Frame & { type: "forward" }, reply: Reply): void {
-    const { node, state } = this.#options;
+    const { node } = this.#options;
     // A malformed proposal in the log would crash every replica that applies it.
-    validateProposal(frame.data, state.format);
+    validateProposal(frame.data);
     const isLeader = node.role === "leader" && node.member.term === frame.term;
     // Ignore a duplicate of a proposal that was already received.
     if (isLeader && !this.#forwarded.take(frame.term, frame.floor, frame.data)) return;

@@ -20,7 +20,7 @@ export type Frame =
   | { type: "report"; text: string }
   /**
    * The response to a report. `text` is the number of milliseconds for which the sender still offers to hold the
-   * virtual IP, or empty. `health` is a MemberHealth as JSON, which nodes before capability 3 ignore.
+   * virtual IP, or empty. `health` is a MemberHealth as JSON. A frame that only tests the connection has none.
    */
   | { type: "alive"; text: string; health?: string }
   | { type: "call"; id: number; method: string; body: Uint8Array }

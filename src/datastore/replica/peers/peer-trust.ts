@@ -22,7 +22,7 @@ interface Connection {
   send?: (frame: Uint8Array) => boolean;
 }
 
-/** The first byte of a proof. No frame in `frames.ts` starts with it, so nodes before capability 4 drop a proof. */
+/** The first byte of a proof. No frame in `frames.ts` starts with it. */
 const proofType = 0xff;
 
 export class PeerTrust {

@@ -4,7 +4,6 @@
  */
 
 import type { Clock, Logger } from "#lib/base/ports.ts";
-import { hasReason } from "#lib/base/errors.ts";
 import type { NodeId } from "#datastore/raft/types.ts";
 import type { FormatRange } from "#datastore/store/format.ts";
 import type { PeerRpc } from "../peers/peer-rpc.ts";
@@ -28,8 +27,6 @@ interface FormatUpgraderOptions {
 
 const pollIntervalMs = 5000;
 const rpcTimeoutMs = 3000;
-/** The formats of a release that predates the "formats" RPC. */
-const legacyFormats: FormatRange = { min: 1, max: 1 };
 
 export class FormatUpgrader {
   readonly #options: FormatUpgraderOptions;
@@ -83,12 +80,6 @@ export class FormatUpgrader {
   }
 
   async #queryFormats(member: NodeId): Promise<FormatRange> {
-    try {
-      const response = await this.#options.calls.call(member, "formats", new Uint8Array(0), rpcTimeoutMs);
-      return readFormats(response);
-    } catch (error) {
-      if (hasReason(error, "NotImplemented")) return legacyFormats;
-      throw error;
-    }
+    return readFormats(await this.#options.calls.call(member, "formats", new Uint8Array(0), rpcTimeoutMs));
   }
 }

@@ -12,9 +12,9 @@ import { decodeSegmentHeader } from "../log/log-record.ts";
 import { ManualWorld } from "../manual-world.test-support.ts";
 import type { ReplicaConfig } from "../replica-config.ts";
 
-const { max } = supportedFormats;
-const old = { formats: { min: 1, max } };
-const next = { formats: { min: 1, max: max + 1 } };
+const { min, max } = supportedFormats;
+const old = { formats: { min, max } };
+const next = { formats: { min, max: max + 1 } };
 /** A release that no longer supports the old format. */
 const later = { formats: { min: max + 1, max: max + 2 } };
 
@@ -78,7 +78,7 @@ test("a newer release joins an older cluster, and the format is upgraded once al
     () => restart(world, victim, old),
     (error) => {
       assert.ok(error instanceof FatalError && error.kind === "unsupported", String(error));
-      const expected = `format ${max + 1}, but this release supports 1 to ${max}: use a newer release`;
+      const expected = `format ${max + 1}, but this release supports ${min} to ${max}: use a newer release`;
       assert.ok(error.message.includes(expected), error.message);
       return true;
     },
@@ -104,30 +104,6 @@ test("the format is not upgraded while the leader or a follower may still roll b
     assert.equal(format(), max);
   }
   await world.until(() => format() === max + 1, "the next format");
-});
-
-test("rejects leases until all nodes run a release that supports them", async () => {
-  const before = { formats: { min: 1, max: 1 } };
-  const world = new ManualWorld(12, { config: { memberId: "", ...before } });
-  world.bootstrap();
-  await world.until(() => world.leader() === 0, "the leader");
-  await world.join({}, { formats: supportedFormats });
-  await world.join();
-  await world.until(() => world.roles() === "voter voter voter", "three voters");
-  const notCapable =
-    /not capable: the request requires datastore format 2, and not every node has been upgraded/;
-  const grant = (at: number) => world.during(world.node(at).backend.leases.grant("7", 60));
-  await assert.rejects(grant(1), notCapable);
-  await world.during(world.node(1).replica.transact(put("/other-writes")));
-  for (const at of [0, 2]) {
-    await assert.rejects(grant(1), notCapable);
-    world.kill(at);
-    restart(world, at, { formats: supportedFormats });
-    await world.until(() => world.leader() >= 0, "a leader");
-  }
-  await world.until(() => world.node(1).replica.store.getMeta("format") === String(max), "the newest format");
-  assert.equal((await grant(1)).id, "7");
-  await world.during(world.node(2).backend.leases.revoke("7"));
 });
 
 test("an older release fails with a clear error when it joins a cluster with a newer format", async () => {

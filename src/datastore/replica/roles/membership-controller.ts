@@ -96,11 +96,8 @@ export class MembershipController {
     const { virtualIpOfferExpiryMs: offerExpiryMs } = this.#view;
     if (frame.type === "alive" && frame.text !== "")
       offerExpiryMs.set(from, now + Math.min(Number(frame.text), offlineMs));
-    if (frame.type === "alive")
-      this.#view.replication.setHealth(
-        from,
-        frame.health === undefined ? undefined : readHealth(frame.health),
-      );
+    if (frame.type === "alive" && frame.health !== undefined)
+      this.#view.replication.setHealth(from, readHealth(frame.health));
     if (frame.type !== "report") return;
     const report = readReport(frame.text);
     // A report replaces the peer list, so accept it only from the leader that it names.

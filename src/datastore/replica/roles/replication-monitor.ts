@@ -70,19 +70,13 @@ export class ReplicationMonitor {
     }
   }
 
-  /**
-   * Records the health that a member sent in reply to the leader's periodic status report. Nodes before capability 3 send
-   * none.
-   */
-  setHealth(id: NodeId, health: MemberHealth | undefined): void {
-    if (health !== undefined) this.#replica.agreedClock.record(id, health.timeMs);
-    if (health === undefined) this.#health.delete(id);
-    else {
-      const { store, ports } = this.#replica;
-      const own = health.state && store.stateChecksumAt(health.state.index);
-      const agrees = own === undefined ? undefined : own === health.state?.checksum;
-      this.#health.set(id, { ...health, clockOffsetMs: health.timeMs - ports.clock.nowMs(), agrees });
-    }
+  /** Records the health that a member sent in reply to the leader's periodic status report. */
+  setHealth(id: NodeId, health: MemberHealth): void {
+    const { store, ports, agreedClock } = this.#replica;
+    agreedClock.record(id, health.timeMs);
+    const own = health.state && store.stateChecksumAt(health.state.index);
+    const agrees = own === undefined ? undefined : own === health.state?.checksum;
+    this.#health.set(id, { ...health, clockOffsetMs: health.timeMs - ports.clock.nowMs(), agrees });
   }
 
   /** Compares the state of the replicating members with the leader's, as far as their last reports allow. */

@@ -35,7 +35,6 @@ export class BackendServer {
   #stopLeadership: (() => void) | undefined;
   #received = 0;
   #closed = false;
-  #understandsSame = false;
   /** The content of the last "events" message. */
   #lastEvents: { events: readonly WatchEvent[]; revision: number } | undefined;
 
@@ -140,10 +139,7 @@ export class BackendServer {
         });
         return;
       case "acknowledges":
-        this.#window.enable();
-        return;
       case "understandsSame":
-        this.#understandsSame = true;
         return;
       case "acknowledged":
         this.#window.onAcknowledged();
@@ -184,7 +180,7 @@ export class BackendServer {
 
   #isSame(events: readonly WatchEvent[], revision: number): boolean {
     const last = this.#lastEvents;
-    return this.#understandsSame && last?.events === events && last.revision === revision;
+    return last?.events === events && last.revision === revision;
   }
 
   async #respond<T>(id: number, work: Promise<T>, write: (out: ByteWriter, value: T) => void): Promise<void> {

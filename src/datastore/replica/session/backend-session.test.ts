@@ -19,7 +19,7 @@ class SlowSession {
   /** Makes sending to the client fail. */
   isFull = false;
 
-  constructor(backend: Backend, acknowledges = true) {
+  constructor(backend: Backend) {
     this.server = new BackendServer(
       backend,
       {
@@ -31,13 +31,10 @@ class SlowSession {
       },
       windowBytes,
     );
-    let sent = 0;
     this.client = new BackendClient(
       {
         send: (message) => {
-          // Simulate an older client by removing the first two parts, which announce its capabilities.
-          const first = sent++ === 0 && !acknowledges;
-          this.server.receive(first ? Uint8Array.of(1, ...message.subarray(3)) : message);
+          this.server.receive(message);
           return true;
         },
         later: queueMicrotask,
@@ -174,17 +171,6 @@ test("responses are sent while watches are paused", async () => {
   assert.equal(session.waiting.length, before + 1);
 });
 
-test("an older client without flow control receives all events", async () => {
-  const backend = new MemoryBackend();
-  const session = new SlowSession(backend, false);
-  const watched = watch(session.client);
-  await session.read();
-  await write(backend, 100);
-  assert.ok(session.waitingBytes > 100 * valueBytes);
-  await session.read();
-  assert.equal(watched.events.length, 100);
-});
-
 test("a failed send closes the session", async () => {
   const backend = new MemoryBackend();
   const session = new SlowSession(backend);
@@ -195,23 +181,21 @@ test("a failed send closes the session", async () => {
   assert.ok(session.server.closed);
 });
 
-test("identical events are sent once for all watches, but once per watch to an older client", async () => {
-  for (const supportsSame of [true, false]) {
-    const backend = new MemoryBackend();
-    const session = new SlowSession(backend, supportsSame);
-    const watchers = Array.from({ length: 10 }, (_, at) => watch(session.client, at < 5 ? undefined : 1));
-    await session.read();
-    await write(backend, 10);
-    const copies = session.waitingBytes / (10 * valueBytes);
-    assert.ok(supportsSame ? copies < 1.1 : copies > 10, `${copies} copies`);
-    await session.read();
-    for (const { events, end } of watchers) {
-      assert.equal(end, undefined);
-      assert.deepEqual(
-        events.map(({ kv }) => [kv.key, kv.value[0], kv.modRevision]),
-        Array.from({ length: 10 }, (_, at) => [`/k${at}`, at, at + 2]),
-      );
-    }
+test("identical events are sent once for all watches", async () => {
+  const backend = new MemoryBackend();
+  const session = new SlowSession(backend);
+  const watchers = Array.from({ length: 10 }, (_, at) => watch(session.client, at < 5 ? undefined : 1));
+  await session.read();
+  await write(backend, 10);
+  const copies = session.waitingBytes / (10 * valueBytes);
+  assert.ok(copies < 1.1, `${copies} copies`);
+  await session.read();
+  for (const { events, end } of watchers) {
+    assert.equal(end, undefined);
+    assert.deepEqual(
+      events.map(({ kv }) => [kv.key, kv.value[0], kv.modRevision]),
+      Array.from({ length: 10 }, (_, at) => [`/k${at}`, at, at + 2]),
+    );
   }
 });
 

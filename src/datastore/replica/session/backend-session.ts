@@ -19,11 +19,11 @@ export interface SessionLink {
 }
 
 /**
- * The part types from client to server. New types must be appended and have no payload, because older servers treat
+ * The part types from client to server. New types must be appended and have no payload, because a server treats
  * unknown types as "ping".
- * - "acknowledges": the client supports flow control.
  * - "acknowledged": the client has processed another `acknowledgedBytes`.
- * - "understandsSame": the client accepts "same", which repeats the last "events" for another watch.
+ * - "acknowledges" and "understandsSame": a server of capability 5 needs them to use flow control and "same", which
+ *   repeats the last "events" for another watch.
  */
 export const toServer = [
   "range",

@@ -1,7 +1,6 @@
 /**
  * Flow control for a backend session (datastore access from another thread or node): counts the bytes that the client
- * has not acknowledged. Both sides count whole messages, so their counts never drift apart. Older clients send no
- * acknowledgements and are not limited.
+ * has not acknowledged. Both sides count whole messages, so their counts never drift apart.
  */
 
 import { acknowledgedBytes } from "./backend-session.ts";
@@ -10,7 +9,6 @@ const defaultWindowBytes = 8 << 20;
 
 export class SendWindow {
   readonly #windowBytes: number;
-  #enabled = false;
   #outstandingBytes = 0;
 
   /**
@@ -19,11 +17,6 @@ export class SendWindow {
    */
   constructor(windowBytes = defaultWindowBytes) {
     this.#windowBytes = Math.max(windowBytes, 2 * acknowledgedBytes);
-  }
-
-  /** Enforces the window. Called when the client announces that it sends acknowledgements. */
-  enable(): void {
-    this.#enabled = true;
   }
 
   onSent(bytes: number): void {
@@ -36,7 +29,7 @@ export class SendWindow {
 
   /** Whether the window is full, including the bytes that are about to be sent. */
   isFull(aboutToSendBytes: number): boolean {
-    return this.#enabled && this.#outstandingBytes + aboutToSendBytes >= this.#windowBytes;
+    return this.#outstandingBytes + aboutToSendBytes >= this.#windowBytes;
   }
 
   /** Whether at least half of the window is free, so that paused watches should resume. */

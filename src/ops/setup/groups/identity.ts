@@ -124,7 +124,7 @@ function datastoreItems(settings: DatastoreSettings | undefined): SettingItem[] 
   return settings ? [{ id: "", text: settings.endpoints.join(", "), digest: digestOf(settings) }] : [];
 }
 
-/** Nodes before capability 4 stored IPv4 ranges as they were typed. */
+/** `up` compares ranges before the node has started, and node.json may spell them with host bits. */
 function withoutHostBits(ranges: string): string {
   return ranges.replaceAll(/[^,]+/g, (range) => formatCidr(parseCidr(range)!));
 }

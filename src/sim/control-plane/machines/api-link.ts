@@ -126,8 +126,7 @@ export class ApiLink {
     const working = quorum.voters.filter((each) => responds(each) && quorum.serves(each));
     this.#server ??= random.pick(working) ?? random.pick(quorum.voters.filter(responds));
     if (this.#server === undefined) return;
-    // The previous release stays with a server that responds, even if that server has lost the leader.
-    const hasBetter = !this.#machine.isOldRelease && !this.isOpen && working.length > 0;
+    const hasBetter = !this.isOpen && working.length > 0;
     this.#unresponsiveMs = responds(this.#server) && !hasBetter ? 0 : this.#unresponsiveMs + pollIntervalMs;
     const isReset = this.#server.process === undefined && network.canReach(this.#server, this.#machine);
     if (!isReset && this.#unresponsiveMs < deadConnectionMs) return;

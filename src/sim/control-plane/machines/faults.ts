@@ -18,12 +18,11 @@ export const faults = {
     victim.killProcess();
     return () => victim.startProcess();
   },
-  /** Stops Trivet gracefully, and restarts it with the current release. */
+  /** Stops Trivet gracefully, and restarts it. */
   upgrade(victim) {
     void victim.process?.stop();
     return () => {
       victim.killProcess();
-      victim.isOldRelease = false;
       victim.startProcess();
     };
   },

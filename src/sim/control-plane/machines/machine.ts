@@ -15,7 +15,7 @@ import { SimulatedWatchdog } from "./watchdog.ts";
 export interface MachineOptions {
   index: number;
   isWorker: boolean;
-  isOldRelease: boolean;
+  isUpstream: boolean;
   hasWatchdog: boolean;
 }
 
@@ -42,8 +42,8 @@ export class Machine implements Clock {
   readonly watchdog: SimulatedWatchdog;
   /** The running pods by UID. Each start creates a new object. */
   readonly running = new Map<string, Pod>();
-  /** True if the host runs the previous release, which has neither peer probes nor fencing. */
-  isOldRelease: boolean;
+  /** True if the host is a worker with upstream's kubelet, which has neither peer probes nor fencing. */
+  readonly isUpstream: boolean;
   /** If true, pods cannot be killed until the host powers off, as in uninterruptible disk sleep. */
   isStuck = false;
   /** The offset of the host's wall clock. */
@@ -60,7 +60,7 @@ export class Machine implements Clock {
     this.name = `node-${options.index}`;
     this.index = options.index;
     this.isWorker = options.isWorker;
-    this.isOldRelease = options.isOldRelease;
+    this.isUpstream = options.isUpstream;
     this.#site = site;
     this.#rate = site.random.between(0.995, 1.005);
     this.watchdog = new SimulatedWatchdog(this, options.hasWatchdog, () => {

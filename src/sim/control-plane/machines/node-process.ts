@@ -45,7 +45,7 @@ export class NodeProcess {
     this.link = new ApiLink(site, machine, clock);
     const user = { name: "system:admin", groups: ["system:masters"] };
     this.#client = createClient({ transport: this.link.handler, userAgent: "trivet", user, clock });
-    if (!machine.isOldRelease)
+    if (!machine.isUpstream)
       this.#guard = new FencingGuard({
         clock,
         logger: this.#logger,
@@ -72,7 +72,7 @@ export class NodeProcess {
   async #start(): Promise<void> {
     if (!this.#machine.isWorker) {
       while (!this.link.isOpen) await this.clock.sleep(pollIntervalMs);
-      if (!this.#machine.isOldRelease) this.#startManager();
+      this.#startManager();
     }
     await this.clock.sleep(this.#site.random.between(300, 2000));
     this.#probes.start();

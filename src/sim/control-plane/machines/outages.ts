@@ -141,7 +141,7 @@ async function upgrade(driver: OutageDriver): Promise<void> {
  */
 async function pairwise(driver: OutageDriver): Promise<void> {
   const { machines, layout, invariants, world } = driver.site;
-  // The previous release does not probe hosts on behalf of other nodes.
+  // Upstream's kubelet does not probe hosts on behalf of other nodes.
   if (layout.mixed) driver.allowEviction(...machines);
   invariants.mayFenceProtected = true;
   const repair = driver.startFault("pairwise", driver.pickVictim());

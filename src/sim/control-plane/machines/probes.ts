@@ -46,7 +46,7 @@ export class Probes implements HostReachability {
     const neighbours = machines.filter((each) => each !== this.#self && each !== target);
     const isReachedByPeer = neighbours.some(
       (each) =>
-        each.isServing && !each.isOldRelease && network.ping(this.#self, each) && network.ping(each, target),
+        each.isServing && !each.isUpstream && network.ping(this.#self, each) && network.ping(each, target),
     );
     return isReachedByPeer ? "indirect" : "silent";
   }

@@ -1,7 +1,6 @@
 /**
  * A simplified model of leader election; Raft itself has separate simulations. After an election timeout, a
- * control-plane node that can reach a quorum becomes the leader. A node of the previous release votes but never leads,
- * because its controllers are not in this source tree.
+ * control-plane node that can reach a quorum becomes the leader.
  */
 
 import type { PeerStatus } from "#control-plane/manager/options.ts";
@@ -78,9 +77,7 @@ export class Quorum {
     for (const each of this.voters) if (this.serves(each)) this.#lastContactMs.set(each, nowMs);
     if (leader === undefined) {
       if (nowMs < this.#electionAtMs) return;
-      const machine = this.#random.pick(
-        this.voters.filter((each) => !each.isOldRelease && this.#hasQuorum(each)),
-      );
+      const machine = this.#random.pick(this.voters.filter((each) => this.#hasQuorum(each)));
       this.#elected = machine && { machine, process: machine.process };
       this.#electedAtMs = nowMs;
       this.#lastContactMs.clear();

@@ -17,9 +17,9 @@ export interface Layout {
   voters: number;
   workers: number;
   fencing: boolean;
-  /** If false, pods have upstream's default tolerations, as in a cluster that the previous release created. */
+  /** If false, pods have upstream's default tolerations. */
   podFailover: boolean;
-  /** If true, the second node runs the previous release and the third has no watchdog. */
+  /** If true, the first worker runs upstream's kubelet and the third node has no watchdog. */
   mixed: boolean;
 }
 
@@ -45,7 +45,7 @@ export class Site {
         new Machine(this, {
           index,
           isWorker: index >= voters,
-          isOldRelease: mixed && index === 1,
+          isUpstream: mixed && index === voters,
           hasWatchdog: !mixed || index !== 2,
         }),
     );
@@ -57,7 +57,7 @@ export class Site {
 
   /** Returns true if the machine can be fenced, so that its StatefulSet pods must move when it fails. */
   fences(machine: Machine): boolean {
-    return this.layout.fencing && !machine.isOldRelease && machine.watchdog.exists;
+    return this.layout.fencing && !machine.isUpstream && machine.watchdog.exists;
   }
 
   spawn(machine: Machine, clock: ProcessClock): NodeProcess {
