@@ -1,70 +1,63 @@
 /**
- * Runs a tier of tests, and lists the skipped tests with their reasons.
+ * Runs a tier of tests, and lists the most expensive files and the skipped tests.
  *
- *   node scripts/run-tests.ts unit|smoke|e2e|slow [--install] [--coverage] [--NODE-FLAG=VALUE ...] [GROUP|FOLDER|FILE ...]
+ *   node scripts/run-tests.ts unit|smoke|e2e|slow [--install] [--coverage] [--record-times]
+ *     [--NODE-FLAG=VALUE ...] [GROUP|FOLDER|FILE ...]
  *
  * `--install` first installs the programs that the tests need. If TRIVET_ALLOWED_SKIPS is set, to a comma-separated
  * list of keys of `needs`, a test that is skipped for any other reason fails the run.
  */
-import { spawnSync } from "node:child_process";
-import { mkdtempDisposableSync, mkdtempSync, readdirSync } from "node:fs";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempDisposableSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { interruptedExitCode, runOnTestHosts } from "./test-host.ts";
 import { cliTools } from "./test-programs/clients.ts";
+import { canHidePrograms, runWithDeclaredPrograms } from "./test-runner/declared-programs.ts";
 import {
   formatSkips,
   readReport,
-  reporterFlags,
+  reportDirectory,
   splitArguments,
   formatSummary,
   unexpectedSkips,
 } from "./test-runner/reports.ts";
+import type { Skip } from "./test-runner/skip-reporter.ts";
 import { selectFiles, SelectionError, tierNames } from "./test-runner/tiers.ts";
 import type { Tier } from "./test-runner/tiers.ts";
+import { formatLargest, readRecordedTimes, recordTimes, schedule } from "./test-runner/times.ts";
 
 interface Runner {
-  flags: readonly string[];
   /** How many files run in parallel, each in a lane that takes the next file when it is free. */
   lanes: number;
-  /** Runs one command for each lane, and returns the highest exit code. */
-  run(commands: readonly string[][]): Promise<number> | number;
+  /** Each lane gets a test host. Those without a core of their own start a file only while CPU time is unused. */
+  usesTestHosts: boolean;
+  timeoutMs?: number;
 }
 
 const isRoot = process.getuid?.() === 0;
-const ownImports = `--import=${import.meta.resolve("#main/own-imports.ts")}`;
-const coverageFlags = [
-  "--experimental-test-coverage",
-  `--test-reporter=${import.meta.dirname}/test-runner/coverage-reporter.ts`,
-  "--test-reporter-destination=stdout",
+const cores = availableParallelism();
+const nodeFlags = [
+  `--import=${import.meta.resolve("#main/own-imports.ts")}`,
+  "--disable-warning=ExperimentalWarning",
 ];
-
-/** These files start first, so that no lane ends long after the others. */
-const longest =
-  /upgrade|keys|machines?\.|tutorial|wireguard|roles|outcomes|workloads|single-node|recovery|dashboard|eviction|sequences/;
+const ownFlags = ["--install", "--coverage", "--record-times"];
 
 // Tests wait for much of their time, so there are more of them than cores.
-const unit: Runner = {
-  flags: [`--test-concurrency=${2 * availableParallelism()}`],
-  lanes: 1,
-  run: runLocally,
-};
+const unit: Runner = { lanes: 2 * cores, usesTestHosts: false };
 const endToEnd: Runner = {
-  flags: ["--test-concurrency=1", "--test-timeout=1800000"],
-  lanes: isRoot ? Math.min(3, availableParallelism() + 1) : 1,
-  run: isRoot ? runOnTestHosts : runLocally,
+  lanes: isRoot ? Math.min(6, 3 * cores) : 1,
+  usesTestHosts: isRoot,
+  timeoutMs: 1_800_000,
 };
 /** These clusters have up to eight nodes, so each needs a core of its own. */
-const scenarios: Runner = {
-  ...endToEnd,
-  flags: ["--test-concurrency=1", "--test-timeout=7200000"],
-  lanes: Math.min(endToEnd.lanes, availableParallelism()),
-};
+const scenarios: Runner = { ...endToEnd, lanes: Math.min(endToEnd.lanes, 3, cores), timeoutMs: 7_200_000 };
 const soak: Runner = { ...scenarios, lanes: 1 };
 /** The guests are isolated already, and building them needs the network. */
-const machines: Runner = { flags: ["--test-concurrency=2"], lanes: 1, run: runLocally };
+const machines: Runner = { lanes: 2, usesTestHosts: false };
 /** A machine runs one cluster of guests at a time. */
-const guests: Runner = { ...machines, flags: ["--test-concurrency=1"] };
+const guests: Runner = { ...machines, lanes: 1 };
 
 try {
   process.exitCode = await main(process.argv[2], process.argv.slice(3));
@@ -78,23 +71,35 @@ async function main(name: string | undefined, args: string[]): Promise<number> {
   const tier = tierNames.find((each) => each === name);
   if (tier === undefined)
     throw new SelectionError(`unknown test tier "${name}": use ${tierNames.join(", ")}`);
-  const parsed = splitArguments(args.filter((arg) => arg !== "--install"));
-  const flags = parsed.flags.flatMap((flag) => (flag === "--coverage" ? coverageFlags : [flag]));
-  const files = selectFiles(tier, parsed.files);
+  const { flags, files: names } = splitArguments(args.filter((arg) => !ownFlags.includes(arg)));
+  const files = selectFiles(tier, names);
   if (args.includes("--install") && !install(tier, files)) return 1;
 
+  const isBasic = tier === "unit" || tier === "smoke";
+  const isNested = process.env["TRIVET_TEST_TIER"] !== undefined;
   process.env["TRIVET_TEST_TIER"] = tier;
-  // V8 does not count the blocks of code that comes from the compile cache.
-  if (!args.includes("--coverage"))
-    process.env["NODE_COMPILE_CACHE"] = `${import.meta.dirname}/../node_modules/.cache/tests`;
-  if (tier === "e2e" || tier === "slow") process.env["PATH"] = `${cliTools.path("")}:${process.env["PATH"]}`;
+  if (isBasic && canHidePrograms && !isNested) {
+    const again = [process.execPath, ...process.execArgv, import.meta.filename, tier];
+    return runWithDeclaredPrograms([...again, ...args.filter((arg) => arg !== "--install")]);
+  }
+  if (args.includes("--coverage")) return measureCoverage(flags, files);
 
+  process.env["NODE_COMPILE_CACHE"] = `${import.meta.dirname}/../node_modules/.cache/tests`;
+  if (!isBasic) process.env["PATH"] = `${cliTools.path("")}:${process.env["PATH"]}`;
   using reports = mkdtempDisposableSync(join(tmpdir(), "trivet-reports-"));
+  using commands = mkdtempDisposableSync(join(tmpdir(), "trivet-commands-"));
+  if (tier === "e2e" && isRoot) process.env["TRIVET_TEST_COMMANDS"] = commands.path;
+
   let code = 0;
   for (const [runner, batch] of Map.groupBy(files, (file) => runnerOf(tier, file)))
     if (code !== interruptedExitCode)
       code = Math.max(code, await runFiles(runner, flags, batch, reports.path));
-  return Math.max(code, reportSkips(reports.path));
+
+  const results = new Map(files.map((file) => [file, readReport(reportDirectory(reports.path, file))]));
+  const measured = new Map([...results].flatMap(([file, { times }]) => (times ? [[file, times]] : [])));
+  if (files.length > 1) process.stdout.write(formatLargest(measured) + formatSummary([...results.values()]));
+  if (args.includes("--record-times")) recordTimes(measured);
+  return Math.max(code, reportSkips([...results.values()].flatMap(({ skips }) => skips)));
 }
 
 function install(tier: Tier, files: readonly string[]): boolean {
@@ -107,7 +112,9 @@ function install(tier: Tier, files: readonly string[]): boolean {
   if (platforms.length < files.length) setUp("install-test-packages.ts", tier);
   if (platforms.length > 0) setUp("install-platforms.ts", ...platforms);
   if (packages.length > 0) setUp("install-clean-roots.ts", ...packages);
-  return runLocally(commands) === 0;
+  return commands.every(
+    ([program = "", ...args]) => spawnSync(program, args, { stdio: "inherit" }).status === 0,
+  );
 }
 
 function runnerOf(tier: Tier, file: string): Runner {
@@ -117,40 +124,44 @@ function runnerOf(tier: Tier, file: string): Runner {
   return tier === "unit" ? unit : endToEnd;
 }
 
-function runLocally(commands: readonly string[][]): number {
-  return Math.max(
-    ...commands.map(([program = "", ...args]) => spawnSync(program, args, { stdio: "inherit" }).status ?? 1),
+/** V8 does not count the blocks of code that comes from the compile cache, so this run has none. */
+function measureCoverage(flags: readonly string[], files: readonly string[]): number {
+  const reporters = ["spec", `${import.meta.dirname}/test-runner/coverage-reporter.ts`].flatMap((each) => [
+    `--test-reporter=${each}`,
+    "--test-reporter-destination=stdout",
+  ]);
+  const argv = ["--test", "--experimental-test-coverage", `--test-concurrency=${unit.lanes}`, ...reporters];
+  return (
+    spawnSync(process.execPath, [...nodeFlags, ...argv, ...flags, ...files], { stdio: "inherit" }).status ?? 1
   );
 }
 
-async function runFiles(
-  runner: Runner,
-  userFlags: string[],
-  files: string[],
-  reports: string,
-): Promise<number> {
-  const flags = [ownImports, "--disable-warning=ExperimentalWarning", ...runner.flags, ...userFlags];
-  const lanes = Math.min(runner.lanes, files.length);
-  if (lanes === 1) {
-    const reporting = reporterFlags(mkdtempSync(join(reports, "run-")), { isLive: true });
-    return runner.run([[process.execPath, "--test", ...flags, ...reporting, ...files]]);
-  }
-  const queue = files.toSorted((a, b) => Number(longest.test(b)) - Number(longest.test(a)));
-  const lane = [process.execPath, `${import.meta.dirname}/test-runner/lane.ts`, reports, ...flags, ...queue];
-  const code = await runner.run(
-    Array.from({ length: lanes }, (_, index) =>
-      index < availableParallelism() ? lane : [...lane, "--when-idle"],
-    ),
-  );
-  process.stdout.write(
-    formatSummary(files.map((file) => readReport(join(reports, encodeURIComponent(file))))),
-  );
-  return code;
+/** Returns the highest exit code. */
+async function runFiles(runner: Runner, flags: string[], files: string[], reports: string): Promise<number> {
+  const { usesTestHosts, timeoutMs } = runner;
+  const recorded = readRecordedTimes();
+  const length = Math.min(runner.lanes, files.length);
+  const lanes = Array.from({ length }, (_, index) => {
+    const hasCore = index < cores || !usesTestHosts;
+    return [
+      `${import.meta.dirname}/test-runner/lane.ts`,
+      reports,
+      ...(usesTestHosts ? ["--on-test-host"] : []),
+      ...(hasCore ? [] : ["--when-idle"]),
+      ...(length === 1 ? ["--live"] : []),
+      ...nodeFlags,
+      ...(timeoutMs === undefined ? [] : [`--test-timeout=${timeoutMs}`]),
+      ...flags,
+      ...schedule(files, recorded, { hasCore }),
+    ];
+  });
+  if (usesTestHosts) return runOnTestHosts(lanes.map((args) => [process.execPath, ...args]));
+  const exits = lanes.map((args) => once(spawn(process.execPath, args, { stdio: "inherit" }), "exit"));
+  return Math.max(...(await Promise.all(exits)).map(([code]) => (code as number | null) ?? 1));
 }
 
 /** Returns the exit code. */
-function reportSkips(reports: string): number {
-  const skips = readdirSync(reports).flatMap((name) => readReport(join(reports, name)).skips);
+function reportSkips(skips: readonly Skip[]): number {
   console.log(skips.length > 0 ? `\nSkipped tests:\n${formatSkips(skips)}` : "\nNo test was skipped.");
   const unexpected = unexpectedSkips(skips, process.env["TRIVET_ALLOWED_SKIPS"]);
   if (unexpected.length === 0) return 0;

@@ -85,8 +85,8 @@ describe("a test run", { skip: skipUnlessRoot }, () => {
        test("first", { skip: "needs tea: boil water" }, () => {});
        describe("second", { skip: "needs tea: boil water" }, () => {});`,
     );
-    const runner = [process.execPath, `${root}/scripts/run-tests.ts`, "e2e", file];
-    const { code, stdout } = await run("env", ["-u", "NODE_TEST_CONTEXT", ...runner]);
+    const runner = [`${root}/scripts/run-tests.ts`, "e2e", file];
+    const { code, stdout } = await run(process.execPath, runner);
     assert.equal(code, 1);
     assert.match(stdout, /Error: all written/);
     assert.deepEqual(left.filter(existsSync), []);

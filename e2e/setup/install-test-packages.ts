@@ -30,21 +30,12 @@ import { downloadMdnsPrograms, hasMdnsPrograms } from "../../scripts/test-progra
 import { canUseConda } from "../../scripts/test-programs/conda.ts";
 import type { CondaEnvironment } from "../../scripts/test-programs/conda.ts";
 import { registryCache } from "../../scripts/test-programs/registry.ts";
+import { basicPackages } from "../../scripts/test-runner/declared-programs.ts";
 import { upstreamPrograms } from "../../scripts/upstream.ts";
 
 const tier = process.argv[2] ?? "e2e";
 
-/** Debian packages, by a program that each provides. Unit tests use the first set too. */
-const basicPackages = {
-  kubectl: "kubernetes-client",
-  etcd: "etcd-server",
-  etcdctl: "etcd-client",
-  gpg: "gpg",
-  "gpg-agent": "gpg-agent",
-  gpgv: "gpgv",
-  openssl: "openssl",
-  rsync: "rsync",
-};
+/** Debian packages, by a program that each provides. */
 const endToEndPackages = {
   ...basicPackages,
   curl: "curl",
@@ -56,7 +47,6 @@ const endToEndPackages = {
   dnsmasq: "dnsmasq-base",
   gcc: "gcc",
   "musl-gcc": "musl-tools",
-  getfattr: "attr",
   pgrep: "procps",
   restic: "restic",
   ssh: "openssh-client",

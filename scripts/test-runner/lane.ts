@@ -1,39 +1,46 @@
 /**
- * One of several processes that work through the same list of test files, each on its own test host. A lane claims a
- * file by creating its directory in REPORTS, and prints the file's report in one piece when it has finished.
+ * One of several processes that work through the same list of test files. A lane claims a file by creating its directory
+ * in REPORTS, and prints the file's report in one piece when it has finished.
  *
- *   node scripts/test-runner/lane.ts REPORTS [--when-idle] [--NODE-FLAG=VALUE ...] FILE ...
+ *   node scripts/test-runner/lane.ts REPORTS [OPTION ...] [--NODE-FLAG=VALUE ...] FILE ...
  *
- * With `--when-idle`, the lane claims a file only while the other lanes leave CPU time unused.
+ *   --on-test-host  the lane has a test host to itself
+ *   --when-idle     claim a file only while the other lanes leave CPU time unused
+ *   --live          print each test when it ends
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdirSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { hasCode } from "#lib/base/errors.ts";
 import { hasIdleCpu } from "./idle-cpu.ts";
-import { readReport, reporterFlags, reportUnfinished, splitArguments } from "./reports.ts";
+import { readReport, reportDirectory, reporterFlags, splitArguments, writeOutcome } from "./reports.ts";
+import { usedCpuSeconds } from "./times.ts";
 
-const loadSampleMs = 5000;
+const options = ["--on-test-host", "--when-idle", "--live"];
+const loadSampleMs = 3000;
 
 const [reports = "", ...args] = process.argv.slice(2);
-const { flags, files } = splitArguments(args.filter((arg) => arg !== "--when-idle"));
+const [isOnTestHost = false, waitsForIdle, isLive] = options.map((each) => args.includes(each));
+const { flags, files } = splitArguments(args.filter((arg) => !options.includes(arg)));
 /** Node applies this limit to each test. A file that leaves a handle open after its last test would never end. */
 const timeoutMs = Number(flags.findLast((flag) => flag.startsWith("--test-timeout="))?.split("=")[1] ?? 0);
 
-for (const file of files) {
-  const directory = join(reports, encodeURIComponent(file));
-  if (args.includes("--when-idle")) await waitUntilIdleOrClaimed(directory);
-  if (!claim(directory)) continue;
-  const startedMs = performance.now();
-  const argv = ["--test", ...flags, ...reporterFlags(directory, { isLive: false }), file];
-  const { status, error } = spawnSync(process.execPath, argv, { stdio: "inherit", timeout: timeoutMs });
-  if (status !== 0 || error !== undefined) process.exitCode = 1;
-  if (error !== undefined) reportUnfinished(directory, `✖ ${file} did not finish: ${error.message}`);
-  const seconds = Math.round((performance.now() - startedMs) / 1000);
-  process.stdout.write(`\n${file} (${seconds} s)\n${readReport(directory).tests}`);
+for (let file; (file = await nextFile()) !== undefined;) {
+  const directory = reportDirectory(reports, file);
+  if (claim(directory)) runFile(file, directory);
 }
 
-async function waitUntilIdleOrClaimed(directory: string): Promise<void> {
-  while (!existsSync(directory)) if (await hasIdleCpu(loadSampleMs)) return;
+async function nextFile(): Promise<string | undefined> {
+  for (let mayStart = !waitsForIdle; ; mayStart = await isIdle()) {
+    const file = files.find((each) => !existsSync(reportDirectory(reports, each)));
+    if (file === undefined || mayStart) return file;
+  }
+}
+
+/** A sample during which another lane has started a file does not show the load of that file. */
+async function isIdle(): Promise<boolean> {
+  const claimed = readdirSync(reports).length;
+  return (await hasIdleCpu(loadSampleMs)) && readdirSync(reports).length === claimed;
 }
 
 function claim(directory: string): boolean {
@@ -41,7 +48,32 @@ function claim(directory: string): boolean {
     mkdirSync(directory);
     return true;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EEXIST") return false;
+    if (hasCode(error, "EEXIST")) return false;
     throw error;
   }
+}
+
+function runFile(file: string, directory: string): void {
+  const output = isLive ? "inherit" : openSync(join(directory, "report"), "a");
+  const [startedMs, cpuBefore] = [performance.now(), usedCpuSeconds(isOnTestHost)];
+  // `node --test` would add a process for each file.
+  const { status, signal, error } = spawnSync(
+    process.execPath,
+    [...flags, ...reporterFlags(directory), file],
+    {
+      stdio: ["ignore", output, output],
+      timeout: timeoutMs,
+    },
+  );
+  const wallSeconds = (performance.now() - startedMs) / 1000;
+  const cpuSeconds = usedCpuSeconds(isOnTestHost) - cpuBefore;
+  if (output !== "inherit") closeSync(output);
+
+  const failure = error
+    ? `did not finish: ${error.message}`
+    : status !== 0 && `exited with ${signal ?? status}`;
+  if (failure) process.exitCode = 1;
+  writeOutcome(directory, { wallSeconds, cpuSeconds, failure: failure ? `✖ ${file} ${failure}` : "" });
+  const heading = `${file} (${wallSeconds.toFixed(1)} s, ${cpuSeconds.toFixed(1)} s of CPU time)`;
+  process.stdout.write(`\n${heading}\n${readReport(directory).tests}`);
 }

@@ -1,9 +1,10 @@
-/** Reads the reports that `node --test` runs write to a directory, and combines them. */
+/** Reads the reports that test files write to a directory, and combines them. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readIfExists } from "#lib/host/files.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import type { Skip } from "./skip-reporter.ts";
+import type { Times } from "./times.ts";
 
 export interface Report {
   /** A line for each test. */
@@ -13,6 +14,13 @@ export interface Report {
   /** The errors of the failed tests. */
   failures: string;
   skips: Skip[];
+  /** Undefined if the file has not run to its end. */
+  times: Times | undefined;
+}
+
+interface Outcome extends Times {
+  /** Empty if the file has passed. */
+  failure: string;
 }
 
 const countLine = /^ℹ (tests|suites|pass|fail|cancelled|skipped|todo) (\d+)$/gm;
@@ -24,20 +32,22 @@ export function splitArguments(args: readonly string[]): { flags: string[]; file
   return { flags, files };
 }
 
-/**
- * Returns reporter flags for `node --test`. A live run prints its report to stdout, and writes only its skips to disk.
- */
-export function reporterFlags(directory: string, { isLive }: { isLive: boolean }): string[] {
+export function reportDirectory(reports: string, file: string): string {
+  return join(reports, encodeURIComponent(file));
+}
+
+/** Returns Node's flags for a report on stdout, and a list of the skipped tests in `directory`. */
+export function reporterFlags(directory: string): string[] {
   return [
     "--test-reporter=spec",
-    `--test-reporter-destination=${isLive ? "stdout" : join(directory, "report")}`,
+    "--test-reporter-destination=stdout",
     `--test-reporter=${import.meta.dirname}/skip-reporter.ts`,
     `--test-reporter-destination=${join(directory, "skipped")}`,
   ];
 }
 
-export function reportUnfinished(directory: string, message: string): void {
-  writeFileSync(join(directory, "unfinished"), message);
+export function writeOutcome(directory: string, outcome: Outcome): void {
+  writeFileSync(join(directory, "outcome"), JSON.stringify(outcome));
 }
 
 export function readReport(directory: string): Report {
@@ -45,10 +55,12 @@ export function readReport(directory: string): Report {
   const [, tests = text, summary = "", failures = ""] =
     /^(.*?)^(ℹ tests \d+$.*?^ℹ duration_ms \S+$)(.*)/ms.exec(text) ?? [];
   const counts = new Map([...summary.matchAll(countLine)].map(([, name, count]) => [name!, Number(count)]));
+  const outcome = JSON.parse(readIfExists(join(directory, "outcome")) ?? "null") as Outcome | null;
   return {
     tests,
     counts,
-    failures: `${failures}\n${readIfExists(join(directory, "unfinished")) ?? ""}`.trim(),
+    failures: outcome?.failure ? `${outcome.failure}\n${failures.trim()}`.trim() : "",
+    times: outcome ?? undefined,
     skips: (readIfExists(join(directory, "skipped"))?.match(/.+/g) ?? []).map(
       (line) => JSON.parse(line) as Skip,
     ),
