@@ -4,9 +4,18 @@ import { existsSync } from "node:fs";
 import { execute } from "#lib/host/subprocess.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
+import { serviceAccounts } from "#kube/kinds/resources.ts";
+import { Api, waitTimeoutMs } from "./api.ts";
+
+export { waitTimeoutMs };
 
 export const root = new URL("../..", import.meta.url).pathname.replace(/\/$/, "");
-export const launcher = `${root}/trivet`;
+/** For tests of the launcher itself, and for commands that get a signal or whose process is examined. */
+export const realLauncher = `${root}/trivet`;
+/** In the e2e tier, this script runs most commands in one long-lived process on each host. */
+export const launcher = process.env["TRIVET_TEST_COMMANDS"]
+  ? `${root}/e2e/harness/commands/trivet`
+  : realLauncher;
 export const isRoot = process.getuid?.() === 0;
 /** A value for a test's `skip` option. */
 export const skipUnlessRoot = isRoot ? false : needs.root;
@@ -54,9 +63,6 @@ export async function must(
   return outcome.stdout;
 }
 
-/** Generous enough for any usable host. Speed is measured by benchmarks, not by tests. */
-export const waitTimeoutMs = 180_000;
-
 /** `until` for real clusters. A check may start a process, so long waits poll less often. */
 export function waitFor<T>(
   what: string,
@@ -65,14 +71,16 @@ export function waitFor<T>(
   return until(condition, what, { timeoutMs: waitTimeoutMs, intervalMs: { initialMs: 50, maxMs: 700 } });
 }
 
-/** Runs kubectl with a fixed kubeconfig. */
+/** Runs kubectl with a fixed kubeconfig. Use `api` unless the test is about kubectl, or needs a stream such as exec. */
 export class Kubectl {
   readonly kubeconfig: string;
+  readonly api: Api;
   readonly #flags: string[];
 
   /** `server` overrides the kubeconfig's API server. */
   constructor(kubeconfig: string, server?: string) {
     this.kubeconfig = kubeconfig;
+    this.api = new Api(kubeconfig, server);
     this.#flags = server === undefined ? [] : ["--server", server];
   }
 
@@ -89,9 +97,9 @@ export class Kubectl {
     const outcome = await this.run(args, input, timeoutMs);
     if (outcome.code === 0) return outcome.stdout;
     // A timeout does not say what the pods were waiting for, and CI keeps only this message.
-    const warnings = args.includes("wait") || args.includes("rollout") ? await this.#latestWarnings() : "";
+    const warnings = args.includes("wait") || args.includes("rollout") ? await this.api.warnings() : [];
     throw new Error(
-      `kubectl ${args.join(" ")} exited with ${outcome.code}\n${outcome.stdout}${outcome.stderr}${warnings}`,
+      `kubectl ${args.join(" ")} exited with ${outcome.code}\n${outcome.stdout}${outcome.stderr}${warnings.join("\n")}`,
     );
   }
 
@@ -101,17 +109,11 @@ export class Kubectl {
 
   /** Pods are rejected until a controller has created the namespace's default ServiceAccount. */
   async waitForServiceAccount(): Promise<void> {
-    await waitFor("the default ServiceAccount", () => this.ok(["get", "serviceaccount", "default"]));
+    await this.api.waitFor(serviceAccounts, "default", "its creation", () => true);
   }
 
   async apply(...objects: unknown[]): Promise<string> {
     return this.ok(["apply", "-f", "-"], JSON.stringify({ apiVersion: "v1", kind: "List", items: objects }));
-  }
-
-  async #latestWarnings(): Promise<string> {
-    const flags = ["--field-selector=type=Warning", "--sort-by=.lastTimestamp", "--request-timeout=5s"];
-    const { stdout } = await this.run(["get", "events", "--all-namespaces", ...flags], undefined, 10_000);
-    return stdout.split("\n").slice(-12).join("\n");
   }
 }
 

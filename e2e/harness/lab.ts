@@ -9,6 +9,7 @@ import assert from "node:assert/strict";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { openLab } from "#lab/lab.ts";
 import type { StatusReport } from "#ops/inspect/status-report.ts";
+import type { Api } from "./api.ts";
 import { Kubectl, launcher, must, run, waitFor } from "./harness.ts";
 
 export interface LabNode {
@@ -70,6 +71,10 @@ export class TestLab {
       }
     }
     await must(launcher, ["lab", "down"], { timeoutMs: 120_000 });
+  }
+
+  get api(): Api {
+    return this.kubectl.api;
   }
 
   endpoints(except: string[] = []): string[] {

@@ -12,7 +12,7 @@ import { startProcess } from "#lib/host/subprocess.ts";
 import type { ChildProcess } from "#lib/host/subprocess.ts";
 import { ImageStore } from "#node/kubelet/images/image-store.ts";
 import { imageWith } from "../harness/custom-image.ts";
-import { Kubectl, launcher, must, run, skipUnlessSlow, waitFor } from "../harness/harness.ts";
+import { Kubectl, realLauncher, must, run, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import type { Outcome } from "../harness/harness.ts";
 
 const dataDir = "/var/lib/trivet-appliance";
@@ -56,7 +56,7 @@ describe("an appliance", { skip: skipUnlessSlow }, () => {
   const inside = (...argv: string[]): Promise<Outcome> =>
     run("nsenter", [`--target=${holder?.pid}`, "--mount", "env", `TRIVET_DATA_DIR=${dataDir}`, ...argv]);
   async function trivet(...args: string[]): Promise<string> {
-    const { code, stdout, stderr } = await inside(launcher, ...args);
+    const { code, stdout, stderr } = await inside(realLauncher, ...args);
     assert.equal(code, 0, stdout + stderr);
     assert.doesNotMatch(stdout + stderr, /EROFS|read-only file system/i);
     return stdout;
@@ -82,27 +82,30 @@ describe("an appliance", { skip: skipUnlessSlow }, () => {
       mkdirSync(path, { recursive: true, mode: 0o700 });
     writeFileSync(`${files}/images/app.tar`, await imageWith(image, {}, "root:x:0:0::/:/bin/sh\n"));
     writeFileSync(`${files}/manifests/app.yaml`, application);
-    await must(launcher, ["--compile"]);
+    await must(realLauncher, ["--compile"]);
     const child = startProcess("unshare", ["--mount", "sh", "-ec", makeRootReadOnly], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     holder = child;
     await once(child.stdout, "readable");
     assert.equal(String(child.stdout.read()), "ready\n");
-    for (const path of ["/", "/var/lib", "/var/log", "/etc", "/opt/cni", "/usr/local/bin", launcher])
+    for (const path of ["/", "/var/lib", "/var/log", "/etc", "/opt/cni", "/usr/local/bin", realLauncher])
       assert.equal((await inside("test", "-w", path)).code, 1, `${path} is writable`);
   });
 
   after(async () => {
-    await inside(launcher, "reset", "--yes");
+    await inside(realLauncher, "reset", "--yes");
     holder?.kill();
     for (const path of [dataDir, files]) rmSync(path, { recursive: true, force: true });
   });
 
   test("up names a read-only data directory and missing mount points", async () => {
-    assert.match((await inside(launcher, "up", "--data-dir", files)).stderr, /is on a read-only file system/);
+    assert.match(
+      (await inside(realLauncher, "up", "--data-dir", files)).stderr,
+      /is on a read-only file system/,
+    );
     rmSync("/var/lib/cni", { recursive: true, force: true });
-    assert.match((await inside(launcher, "up")).stderr, /"mkdir -p [^"]*\/var\/lib\/cni/);
+    assert.match((await inside(realLauncher, "up")).stderr, /"mkdir -p [^"]*\/var\/lib\/cni/);
     assert.ok(!existsSync(join(dataDir, "node.json")));
     for (const path of mountPoints) mkdirSync(path, { recursive: true });
   });

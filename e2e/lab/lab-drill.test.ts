@@ -9,7 +9,7 @@ import { text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { labStatus } from "#lab/cluster.ts";
 import type { DrillReport } from "#lab/drill/drill.ts";
-import { launcher, waitTimeoutMs, run, skipUnlessSlow, waitFor } from "../harness/harness.ts";
+import { launcher, realLauncher, waitTimeoutMs, run, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { TestLab, ownDisks } from "../harness/lab.ts";
 import { waitForHealthyNodes } from "../ha/survival/scenario.ts";
 import { UniquenessWatch } from "../ha/survival/uniqueness.ts";
@@ -63,7 +63,7 @@ describe("a drill for applications", { skip: skipUnlessSlow }, () => {
   });
 
   test("a drill rejects a node that is off, and Ctrl-C powers the node on again", async (t) => {
-    const drill = spawn(launcher, ["lab", "drill", "n3", "--watch", "3600"], {
+    const drill = spawn(realLauncher, ["lab", "drill", "n3", "--watch", "3600"], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     t.after(() => drill.kill("SIGKILL"));

@@ -10,7 +10,7 @@ import { demoImage } from "#ops/setup/demo.ts";
 import { openLab } from "#lab/lab.ts";
 import { defaultLabDir } from "#lab/names.ts";
 import { requireState, saveState } from "#lab/state.ts";
-import { launcher, skipUnlessRoot, skipUnlessSlow, waitFor } from "../harness/harness.ts";
+import { realLauncher, skipUnlessRoot, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { ownDisks, TestLab } from "../harness/lab.ts";
 
 afterEach(() => TestLab.down());
@@ -67,7 +67,7 @@ test(
     // The time is the fault: the pause must outlast every deadline of fencing.
     await sleep(fencingTimes.endedMs + 10_000);
     await lab.do("resume");
-    const killed = spawn(launcher, ["lab", "snapshot", "one"], { stdio: "ignore" });
+    const killed = spawn(realLauncher, ["lab", "snapshot", "one"], { stdio: "ignore" });
     await waitFor(
       "the snapshot's pause",
       async () => (await requireState(defaultLabDir)).pause !== undefined,

@@ -12,7 +12,7 @@ import { readState } from "#migration/run/state.ts";
 import type { MigrationState, Phase } from "#migration/run/state.ts";
 import type { CommandResult } from "#lab/host.ts";
 import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
-import { Kubectl, launcher, waitFor, waitTimeoutMs } from "../harness/harness.ts";
+import { Kubectl, launcher, realLauncher, waitFor, waitTimeoutMs } from "../harness/harness.ts";
 import type { SourceCluster } from "./source/cluster.ts";
 import { runningContainers } from "./source/observers.ts";
 
@@ -95,7 +95,10 @@ export class Target {
   async start(...flags: string[]): Promise<{ pid: number; isRunning(): boolean; output(): string }> {
     const { lab, env } = this.#source;
     const name = `migrate-${randomUUID()}`;
-    const pid = await lab.spawn(this.host, name, [launcher, ...this.#command, ...flags], { env, once: true });
+    const pid = await lab.spawn(this.host, name, [realLauncher, ...this.#command, ...flags], {
+      env,
+      once: true,
+    });
     return {
       pid,
       isRunning: () => existsSync(`/proc/${pid}`),
