@@ -188,7 +188,7 @@ export function browsingCases(fixture: DashboardFixture): void {
 
   test("node, pod and API metrics come from the node, and longer time ranges from Prometheus", async () => {
     const { alice, kubectl } = fixture;
-    await alice.go("curves");
+    await alice.go("metrics");
     await alice.seesChart(/^CPU\. .+: current /);
     await alice.seesChart(/^API requests .*total: current [\d.]+\/s,/);
     await alice.seesChart(/^Network received\. .+: current /);
@@ -200,7 +200,7 @@ export function browsingCases(fixture: DashboardFixture): void {
     assert.match(sampled, /"podRef".*"rxBytes"/s);
     assert.doesNotMatch(sampled, /usedBytes|containers/, "sampling must not query disks or the runtime");
 
-    await alice.go("object/deployments.apps/shop/web/curves");
+    await alice.go("object/deployments.apps/shop/web/metrics");
     await alice.seesChart(/^Memory\.( [\w-]+: current [\d.]+ [KM]iB, peak [^:]+\.){2}$/);
     await alice.inspect();
 
@@ -227,7 +227,7 @@ export function browsingCases(fixture: DashboardFixture): void {
         spec: { ports: [{ port: 9090 }] },
       })),
     );
-    await alice.go(`object/pods/shop/${fixture.webPod}/curves`);
+    await alice.go(`object/pods/shop/${fixture.webPod}/metrics`);
     await alice.seesChart(/^Memory\. used: .* requested: current 8 MiB/);
     await alice.page.getByLabel("Time range").selectOption("24");
     await alice.seesChart(/^Memory\. used: current 7 MiB,/);

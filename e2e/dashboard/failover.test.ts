@@ -44,7 +44,7 @@ test(
       await lab.kubectl.ok(["-n", "shop", "get", "cm", "settings", "-o", "jsonpath={.data.colour}"]),
       "green",
     );
-    await alice.page.evaluate("location.hash = '#/curves'");
+    await alice.page.evaluate("location.hash = '#/metrics'");
     await alice.page.locator("canvas").first().waitFor();
     await alice.close();
   },

@@ -54,8 +54,8 @@ export function prometheusCases(fixture: DashboardFixture): void {
     );
 
     for (const [route, charts] of [
-      ["curves", ["CPU", "Memory", "Network received", "Network sent", "API requests", "API latency"]],
-      [`object/pods/shop/${fixture.webPod}/curves`, ["CPU", "Memory", "Network"]],
+      ["metrics", ["CPU", "Memory", "Network received", "Network sent", "API requests", "API latency"]],
+      [`object/pods/shop/${fixture.webPod}/metrics`, ["CPU", "Memory", "Network"]],
     ] as const) {
       await alice.go(route);
       const response = alice.page.waitForResponse(/real:9090\/proxy\/api\/v1\/query_range/);

@@ -108,9 +108,9 @@ export interface ChangeHistory {
 
 /**
  * A task that runs in a child process, because it would leave the node's process with a large heap. "past" reads the
- * undo history, "bring-back" restores an object, and "risks" finds workloads that would not survive a node failure.
+ * undo history, "restore" writes an earlier version, and "risks" finds workloads that would not survive a node failure.
  */
 export type WorkerTask =
   | { task: "past"; scope: Partial<HistoryObject> }
-  | { task: "bring-back"; object: HistoryObject; revision: number }
+  | { task: "restore"; object: HistoryObject; revision: number }
   | { task: "risks" };

@@ -1,6 +1,6 @@
 /**
  * The entry point of the child process that the web dashboard add-on starts for three tasks: listing who changed which
- * objects, restoring an earlier version of an object ("bring-back"), and reporting which workloads a node failure would
+ * objects, restoring an earlier version of an object, and reporting which workloads a node failure would
  * interrupt ("risks"). Earlier versions come from the undo journal, the node's on-disk log of object changes. Live
  * objects are read and written as the requesting user.
  */
@@ -39,7 +39,7 @@ async function handleRequest(dataDir: string, request: WorkerTask, transport: Ht
     listCrds(dataDir),
   ]);
   if (journal === undefined) {
-    if (request.task === "bring-back") throw new Error("undo history is off");
+    if (request.task === "restore") throw new Error("undo history is off");
     return { changes: [], notes: [] } satisfies ChangeHistory;
   }
   const viewer = {
@@ -47,8 +47,7 @@ async function handleRequest(dataDir: string, request: WorkerTask, transport: Ht
     journal,
     definitions: customResourceDefinitions,
   };
-  if (request.task === "bring-back")
-    return restoreObject(viewer, request.object, request.revision, systemClock);
+  if (request.task === "restore") return restoreObject(viewer, request.object, request.revision, systemClock);
   const history = await readHistory(viewer, request.scope);
   const revisions = history.changes.map(({ revision }) => revision);
   const { authors } = await queryAuthors(dataDir, revisions);

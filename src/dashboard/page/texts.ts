@@ -188,7 +188,7 @@ export const texts = {
       yaml: "YAML",
       logs: "Logs",
       shell: "Shell",
-      curves: "Metrics",
+      metrics: "Metrics",
       history: "History",
     },
     noSuchTab: "This view is not available here.",

@@ -14,7 +14,7 @@ test("unauthenticated sign-in requests hold a limited number of connections to t
   await once(server, "listening");
   const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const issuers = async () => [{ url, discoveryUrl: url, clientId: "", scope: "", ca: undefined }];
-  const { handler } = createRoutes({ issuers } as Services).find(({ path }) => path.endsWith("/sign-on"))!;
+  const { handler } = createRoutes({ issuers } as Services).find(({ path }) => path.endsWith("/oidc"))!;
   const startSignIn = () =>
     handler({ method: "GET", query: `issuer=${url}` } as RouteRequest).then(
       ({ status }) => status,

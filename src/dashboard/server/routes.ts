@@ -2,7 +2,7 @@
  * The dashboard's own endpoints, for features that the Kubernetes API does not have. They are served
  * under /trivet/dashboard/api/.
  *
- * "curves" and "load" return metric time series. "past" lists and restores earlier versions of objects. "risks" finds
+ * "metrics" and "load" return metric time series. "past" lists and restores earlier versions of objects. "risks" finds
  * workloads that would not survive a node failure. "links" authenticates a link to a proxied port.
  */
 import { StatusError } from "#lib/base/errors.ts";
@@ -86,7 +86,7 @@ function oidcRoutes({ issuers }: Services): DeclaredRoute[] {
     route("issuers", "anyone", {
       GET: async () => json(await Promise.all((await issuers()).map(publicSettingsOf))),
     }),
-    route("sign-on", "anyone", {
+    route("oidc", "anyone", {
       GET: (_, query) => callIssuer(query.get("issuer"), authorizationEndpoint),
       async POST(request) {
         const grant = parseBodyFields(request, {
@@ -117,7 +117,7 @@ function metricsRoutes({ api, sampler }: Services): DeclaredRoute[] {
     return json(Object.fromEntries(keys.map((key) => [key, valueOf(ring, key)])));
   }
   return [
-    route("curves", "users", {
+    route("metrics", "users", {
       async GET(request, query) {
         const key = query.get("of") ?? "";
         const [type, first = "", second = ""] = key.split("/");
@@ -166,7 +166,7 @@ function workerRoutes({ worker }: Services): DeclaredRoute[] {
       async POST(request) {
         const shape = { type: "string", namespace: "string", name: "string", revision: "number" } as const;
         const { revision, ...object } = parseBodyFields(request, shape);
-        return run(request, { task: "bring-back", object, revision });
+        return run(request, { task: "restore", object, revision });
       },
     }),
   ];

@@ -7,7 +7,7 @@ import type { Issuer } from "../../protocol.ts";
 import { texts } from "../texts.ts";
 import { dashboardApi, withQuery } from "./connection.ts";
 
-const channelName = "trivet-sign-on";
+const channelName = "trivet-oidc";
 const redirect = location.origin + location.pathname;
 
 /** Resolves with an ID token. Must be called from a click handler, because it opens a pop-up. */
@@ -38,7 +38,7 @@ export async function signInWithOidc(issuer: Issuer): Promise<string> {
     });
     const { code, error = "", error_description: reason = error, iss = issuer.url } = params;
     if (code === undefined || iss !== issuer.url) throw new Error(texts.signIn.rejected(reason));
-    return await dashboardApi<string>("sign-on", {
+    return await dashboardApi<string>("oidc", {
       bearer: "",
       body: { issuer: issuer.url, code, verifier, redirect },
     });
@@ -63,7 +63,7 @@ export function handleOidcRedirect(): boolean {
 
 /** Reads the settings again, because the issuer may have been unreachable when the page loaded. */
 async function discover(issuer: Issuer): Promise<Issuer & { endpoint: string }> {
-  const endpoint = await dashboardApi<string>(withQuery("sign-on", { issuer: issuer.url }), { bearer: "" });
+  const endpoint = await dashboardApi<string>(withQuery("oidc", { issuer: issuer.url }), { bearer: "" });
   const current = await dashboardApi<Issuer[]>("issuers", { bearer: "" });
   return { ...issuer, ...current.find(({ url }) => url === issuer.url), endpoint };
 }

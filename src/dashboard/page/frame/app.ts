@@ -104,7 +104,7 @@ function pageOf(views: typeof laterViews, [name, id = "", namespace = "", object
   if (name === "object")
     return h(views.ObjectPage, { id, namespace: namespace === "-" ? "" : namespace, name: object, tab });
   if (name === "kinds") return h(views.KindsPage, {});
-  if (name === "curves") return h(views.ClusterMetrics, {});
+  if (name === "metrics") return h(views.ClusterMetrics, {});
   if (name === "history") return h(views.HistoryPage, {});
   if (name === "create") return h(views.CreatePage, {});
   return h(Heading, { title: texts.frame.noSuchPage });

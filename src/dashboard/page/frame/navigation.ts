@@ -145,7 +145,7 @@ export function Navigation(): View {
   return nav(
     { class: "side", "aria-label": texts.frame.menu },
     link("", "overview", texts.overview.title),
-    canI("list", "nodes") && link("curves", "metrics", texts.metrics.title),
+    canI("list", "nodes") && link("metrics", "metrics", texts.metrics.title),
     link("history", "history", texts.history.title),
     link("kinds", "kinds", texts.kinds.title),
     groups,

@@ -24,7 +24,7 @@ const { a, button, div, span, table, tbody, td, th, thead, tr } = tags;
 const usageIntervalMs = 15_000;
 const noUsages: Usages = {};
 const canvas = new OffscreenCanvas(0, 0).getContext("2d")!;
-const tabKeys = new Map(Object.entries({ y: "yaml", l: "logs", s: "shell", c: "curves" }));
+const tabKeys = new Map(Object.entries({ y: "yaml", l: "logs", s: "shell", c: "metrics" }));
 
 export interface TableProps {
   kind: Kind;

@@ -61,7 +61,7 @@ export function Logs({ subject }: { subject: Subject }): View {
     div(
       { key: id },
       time({}, stamp && new Date(stamp).toLocaleTimeString("en-GB")),
-      names.length > 1 && span(`.source.curve-${Math.max(0, names.indexOf(source)) % 6}`, labelOf(source)),
+      names.length > 1 && span(`.source.series-${Math.max(0, names.indexOf(source)) % 6}`, labelOf(source)),
       highlighted(text, term),
     );
   const noLinesText = previous && all.length === 0 ? strings.noEarlierRun : strings.nothingYet;

@@ -1,6 +1,6 @@
 /**
  * Loads the time series for the dashboard's charts: the last hour from the samples that the dashboard's server keeps in
- * memory (its "curves" endpoint), and longer ranges from a Prometheus in the cluster.
+ * memory (its "metrics" endpoint), and longer ranges from a Prometheus in the cluster.
  */
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import type { TimeSeries, SeriesName } from "../../protocol.ts";
@@ -42,7 +42,7 @@ export async function loadTimeSeries(
   signal: AbortSignal,
 ): Promise<TimeSeries> {
   if (hours === 1 || prometheus === undefined)
-    return dashboardApi(withQuery("curves", { of: key }), { signal });
+    return dashboardApi(withQuery("metrics", { of: key }), { signal });
   const step = (hours * 3600) / points;
   const end = Math.floor(Date.now() / 1000);
   const times = Array.from({ length: points + 1 }, (_, index) => end - (points - index) * step);

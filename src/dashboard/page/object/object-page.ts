@@ -38,7 +38,7 @@ interface Tab {
   isAvailable(subject: Subject, canI: CanI): boolean;
 }
 
-/** The keys appear in URLs, so they must not change. "curves" is the Metrics tab. */
+/** The keys appear in URLs, which users bookmark. */
 const tabs: Record<keyof typeof texts.object.tabs, Tab> = {
   summary: { view: Summary, isAvailable: () => true },
   yaml: { view: EditTab, isAvailable: () => true },
@@ -54,7 +54,7 @@ const tabs: Record<keyof typeof texts.object.tabs, Tab> = {
     isAvailable: ({ kind, namespace, name }, canI) =>
       kind.id === "pods" && canI("create", "pods/exec", namespace, name),
   },
-  curves: { view: MetricsTab, isAvailable: (subject) => podsPathOf(subject) !== undefined },
+  metrics: { view: MetricsTab, isAvailable: (subject) => podsPathOf(subject) !== undefined },
   history: {
     view: ObjectHistory,
     isAvailable: ({ kind, namespace, object }, canI) =>

@@ -78,9 +78,9 @@ export function createPlot(parent: HTMLElement, { lines, format, isBinary }: Plo
           ...(isReference === true
             ? { stroke: colour(index === 1 ? "muted" : "bad"), dash: [4, 4] }
             : {
-                stroke: colour(`curve-${index % 6}`),
+                stroke: colour(`series-${index % 6}`),
                 width: 2,
-                ...(index === 0 && { fill: colour("curve-0", 12) }),
+                ...(index === 0 && { fill: colour("series-0", 12) }),
               }),
         })),
       ],
