@@ -158,7 +158,7 @@ describe("volume transfers", { skip }, () => {
     await assert.rejects(abandoned, /disconnected/);
     await waitFor("the removal", () => node.ids().length === 1);
 
-    await node.store.snapshot({ id: "draft", owner: "a/b", source: "source" }, "making");
+    await node.store.snapshot({ id: "draft", owner: "a/b", source: "source" }, "creating");
     const mounted = Promise.withResolvers<void>();
     void node.store.finishDraft("draft", "remove", () => new Promise(() => mounted.resolve()));
     await mounted.promise;

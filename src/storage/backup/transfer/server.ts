@@ -74,7 +74,7 @@ export class TransferServer {
         const draft = { id: `snap-${randomUUID()}`, owner, source: id };
         const isAtomic = await this.#store.hasAtomicSnapshots(volume);
         const wasOpen = await isOpen(volume);
-        await this.#store.snapshot(draft, "making").catch((cause: unknown) => {
+        await this.#store.snapshot(draft, "creating").catch((cause: unknown) => {
           throw new Error(`failed to take a snapshot: ${errorMessage(cause)}`, { cause });
         });
         await this.#store.finishDraft(draft.id, "remove", async (path) =>
@@ -96,7 +96,7 @@ export class TransferServer {
     if (typeof placement === "string") throw new Error(placement);
     const info = await this.#store.create(
       { id, owner, accessModes, placement, sizeBytes, isBlock },
-      "making",
+      "creating",
     );
     await this.#store.finishDraft(id, "keep", (path) => writeVolume(path, info, channel.receiveData()));
     return info;

@@ -54,10 +54,10 @@ export interface StoreOptions {
 const capacityLock = "free capacity";
 
 /**
- * The state in which a new volume or snapshot is left. "making" leaves a draft: pods cannot use it, the inventory omits
+ * The state in which a new volume or snapshot is left. "creating" leaves a draft: pods cannot use it, the inventory omits
  * it, and the next start removes it.
  */
-type InitialState = "ready" | "making";
+type InitialState = "ready" | "creating";
 
 export class VolumeStore {
   readonly trash: Trash;
@@ -135,12 +135,12 @@ export class VolumeStore {
   update(id: string, change: (volume: Volume) => Promise<Volume>): Promise<Volume> {
     return this.#locks.runExclusive(id, async () => {
       const found = await this.#records.read(id);
-      const volume = found?.state === "making" ? found : await this.get(id);
+      const volume = found?.state === "creating" ? found : await this.get(id);
       if (await isOpen(volume)) throw new Error(`volume ${id} is still in use by a pod`);
       try {
         return await this.#records.write(await change(volume));
       } catch (error) {
-        if (volume.state === "making") await this.#remove(id).catch(throwOutcomeUnknown(error));
+        if (volume.state === "creating") await this.#remove(id).catch(throwOutcomeUnknown(error));
         throw error;
       }
     });
@@ -233,7 +233,7 @@ export class VolumeStore {
   finishDraft(id: string, outcome: "keep" | "remove", use: (path: string) => Promise<void>): Promise<void> {
     return this.#locks.runExclusive(id, async () => {
       const draft = await this.#records.read(id);
-      if (draft?.state !== "making") throw new Error(`volume ${id} is not being created`);
+      if (draft?.state !== "creating") throw new Error(`volume ${id} is not being created`);
       const backend = this.#backend(draft);
       try {
         if (draft.fsType === undefined) await use(backend.location(draft));
@@ -424,7 +424,7 @@ export class VolumeStore {
   #add(id: string, location: string, record: Omit<VolumeRecord, "state" | "createdMs">): Promise<Volume> {
     return this.#records.add(id, location, {
       ...record,
-      state: "making",
+      state: "creating",
       createdMs: this.#options.clock.nowMs(),
     });
   }

@@ -49,3 +49,9 @@ test("writing a record does not recreate the directory of a volume whose disk is
   const volume = { ...record, id: "a", directory: join(root.path, "a") };
   await assert.rejects(new VolumeRecords(root.path).write(volume), { code: "ENOENT" });
 });
+
+test("an unfinished volume is stored as the previous release stores it", () => {
+  const text = formatRecord({ ...record, state: "creating" });
+  assert.match(text, /"state": "making"/);
+  assert.equal(parseRecord(text).state, "creating");
+});

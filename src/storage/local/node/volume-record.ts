@@ -5,11 +5,13 @@ import { accessModesSchema } from "../plan/calls.ts";
 import { migrateRecord } from "./record-migration.ts";
 
 const source = "volume record";
+/** The state "creating" on disk, where the previous release must be able to read it after a rollback. */
+const storedCreating = "making";
 const bytes = v.pipe(v.number(), v.safeInteger());
 
 const recordSchema = v.object({
   /** Written before and after an operation, so that a volume that a crash left incomplete is detected and removed. */
-  state: v.picklist(["making", "ready", "removing"]),
+  state: v.picklist(["creating", "ready", "removing"]),
   /** "namespace/name" of the PVC or VolumeSnapshot. */
   owner: v.string(),
   accessModes: accessModesSchema,
@@ -50,10 +52,16 @@ const recordSchema = v.object({
 export type VolumeRecord = v.InferOutput<typeof recordSchema>;
 
 export function formatRecord(record: VolumeRecord): string {
-  return `${JSON.stringify(record, undefined, 2)}\n`;
+  const state = record.state === "creating" ? storedCreating : record.state;
+  return `${JSON.stringify({ ...record, state }, undefined, 2)}\n`;
 }
 
 /** Throws if the text is not a valid record. */
 export function parseRecord(text: string): VolumeRecord {
-  return validate(recordSchema, migrateRecord(parseJson(v.looseObject({}), text, source)), source);
+  const stored = migrateRecord(parseJson(v.looseObject({}), text, source));
+  return validate(
+    recordSchema,
+    stored["state"] === storedCreating ? { ...stored, state: "creating" } : stored,
+    source,
+  );
 }

@@ -39,7 +39,7 @@ export async function createFirstCopy(
   // DRBD keeps the role in the lowest bit.
   const generation = `${randomBytes(7).toString("hex")}00`;
   // An existing volume is synchronized in full instead, because its pods need not wait for that.
-  const isNew = volume.state === "making";
+  const isNew = volume.state === "creating";
   const sectorBytes = firstSectorBytes(volume);
   await withLoopDevices({ ...volume, sectorBytes }, async (data, metadata) => {
     await drbd.createMetadata(metadata);
@@ -109,7 +109,7 @@ export async function createSecondCopy(
   { volume, programs, minor }: NewCopy,
   template: CopyTemplate,
 ): Promise<Volume> {
-  assert(volume.state === "making", "only a new volume becomes a second copy, which a sync overwrites");
+  assert(volume.state === "creating", "only a new volume becomes a second copy, which a sync overwrites");
   const { sizeBytes, grownBytes, fsType, imageBytes, sectorBytes, secret, zeroGeneration } = template;
   const drbd = new DrbdDevice(await programs(), minor);
   await drbd.down();

@@ -149,7 +149,7 @@ export class NodeReplication {
   create(request: NewVolume): Promise<VolumeInfo> {
     const { store, nodeName } = this.#context;
     return this.#withVolume(request.id, async () => {
-      const info = await store.create(request, "making");
+      const info = await store.create(request, "creating");
       await this.#addCopy(request.id, (copy) => createFirstCopy(copy, nodeName, 1));
       return { ...info, isCopy: true };
     });
@@ -202,7 +202,7 @@ export class NodeReplication {
         throw new Error(`a local volume with the id ${id} already exists`);
       await store.create(
         { id, owner, accessModes, placement, sizeBytes: imageBytes, isBlock: true },
-        "making",
+        "creating",
       );
       await this.#addCopy(id, (copy) => createSecondCopy(copy, template));
     });
