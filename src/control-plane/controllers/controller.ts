@@ -143,7 +143,7 @@ export interface Controller {
   /** Keys that are enqueued once whenever this node becomes the leader. */
   initialKeys?: readonly string[];
   /** Subscribes to changes outside the API. Returns a function that unsubscribes. */
-  subscribe?(enqueue: (key: string) => void, view: View): (() => void) | undefined;
+  subscribe?(enqueue: (key: string, delayMs?: number) => void, view: View): (() => void) | undefined;
   /** Resources that `plan` reads besides those of its triggers. */
   reads?: readonly Resource[];
   /** Resources that `plan` writes. */

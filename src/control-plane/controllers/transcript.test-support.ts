@@ -160,6 +160,8 @@ export class World implements View {
       case "update":
         return this.#store(action.resource, action.object, action.subresource === undefined);
       case "patch":
+        if (old === undefined && action.patchType === "apply" && action.subresource === undefined)
+          return this.#store(action.resource, action.patch as KubeObject);
         return old === undefined
           ? notFound(action)
           : this.#store(action.resource, patched(old, action), action.subresource === undefined);

@@ -51,7 +51,8 @@ export class ControlLoop {
   readonly #options: ControlLoopOptions;
   readonly #queue: WorkQueue;
   readonly #meter: LoopMeter | undefined;
-  readonly #unsubscribe: (() => void) | undefined;
+  readonly #subscriptions = new DisposableStack();
+  readonly #workers = new Set<Promise<void>>();
   #replacedWorkers = 0;
   #isStopped = false;
 
@@ -63,7 +64,8 @@ export class ControlLoop {
     const { controller, view } = options;
     for (const { resource } of controller.triggers) view.ensure(resource);
     for (const resource of controller.reads ?? []) view.ensure(resource);
-    this.#unsubscribe = controller.subscribe?.((key) => this.add(key), view);
+    const unsubscribe = controller.subscribe?.((key, delayMs) => this.add(key, delayMs), view);
+    if (unsubscribe) this.#subscriptions.defer(unsubscribe);
   }
 
   /** Treats all cached objects as added, and starts the workers. */
@@ -72,7 +74,7 @@ export class ControlLoop {
     this.#subscribe();
     for (const key of controller.initialKeys ?? []) this.add(key);
     const { concurrency = 1 } = controller;
-    for (const lane of lanes) for (let worker = 0; worker < concurrency; worker++) void this.#runWorker(lane);
+    for (const lane of lanes) for (let worker = 0; worker < concurrency; worker++) this.#startWorker(lane);
   }
 
   get name(): string {
@@ -83,15 +85,26 @@ export class ControlLoop {
     return { labels: { name: this.#options.controller.name }, value: this.#queue.size };
   }
 
-  add(key: string): void {
-    this.#queue.add(key);
+  add(key: string, delayMs = 0): void {
+    this.#queue.addAfter(key, delayMs, "changed");
+  }
+
+  /** Runs the key's plan once, without the queue. Rejects if the plan fails. */
+  runOnce(key: string): Promise<void> {
+    return this.#run(newAttempt(key, "retry"));
   }
 
   /** Running plans are abandoned after their current action, because the view is no longer valid. */
   stop(): void {
     this.#isStopped = true;
-    this.#unsubscribe?.();
+    this.#subscriptions.dispose();
     this.#queue.close();
+  }
+
+  /** Like `stop`, but resolves when the current actions have ended. */
+  async close(): Promise<void> {
+    this.stop();
+    await Promise.all(this.#workers);
   }
 
   #subscribe(): void {
@@ -99,15 +112,14 @@ export class ControlLoop {
     for (const trigger of controller.triggers) {
       const enqueue = (object: KubeObject | undefined): void => {
         if (object === undefined) return;
-        for (const key of trigger.keys(object, view))
-          this.#queue.addAfter(key, trigger.delayMs ?? 0, "changed");
+        for (const key of trigger.keys(object, view)) this.add(key, trigger.delayMs);
       };
       const onChange = this.#guarded((_resource, object, old) => {
         if (trigger.when?.(object, old) === false) return;
         enqueue(object);
         enqueue(old);
       });
-      view.onChange(trigger.resource, onChange);
+      this.#subscriptions.defer(view.onChange(trigger.resource, onChange));
       this.#replay(trigger.resource, onChange);
     }
     const { allResources } = controller;
@@ -115,7 +127,7 @@ export class ControlLoop {
     const onChange = this.#guarded((resource, object, old) => {
       for (const key of allResources.keys(resource, object, old, view)) this.#queue.add(key);
     });
-    view.onAnyChange(onChange);
+    this.#subscriptions.defer(view.onAnyChange(onChange));
     for (const resource of view.resources()) this.#replay(resource, onChange);
   }
 
@@ -134,18 +146,16 @@ export class ControlLoop {
     for (const object of this.#options.view.list(resource)) onChange(resource, object, undefined);
   }
 
+  #startWorker(lane: Lane): void {
+    const worker = this.#runWorker(lane).finally(() => this.#workers.delete(worker));
+    this.#workers.add(worker);
+  }
+
   async #runWorker(lane: Lane): Promise<void> {
     for (;;) {
       const key = await this.#queue.take(lane);
       if (key === undefined) return;
-      const attempt = {
-        key,
-        lane,
-        hasStalled: false,
-        isWorkerReplaced: false,
-        fastestWriteMs: undefined,
-        listMs: 0,
-      };
+      const attempt = newAttempt(key, lane);
       const seconds = stopwatch(this.#options.clock);
       try {
         await this.#run(attempt);
@@ -230,7 +240,7 @@ export class ControlLoop {
     if (attempt.isWorkerReplaced || this.#replacedWorkers >= maxReplacedWorkers) return;
     attempt.isWorkerReplaced = true;
     this.#replacedWorkers++;
-    void this.#runWorker(attempt.lane);
+    this.#startWorker(attempt.lane);
   }
 
   #log(key: string, error: Error): void {
@@ -249,6 +259,10 @@ export class ControlLoop {
       logger.warn("failed to reconcile after several attempts; retrying", fields);
     }
   }
+}
+
+function newAttempt(key: string, lane: Lane): Attempt {
+  return { key, lane, hasStalled: false, isWorkerReplaced: false, fastestWriteMs: undefined, listMs: 0 };
 }
 
 /** Yields to the event loop. Long-running work must call this, because in-process requests do not yield. */

@@ -21,6 +21,8 @@ export interface ExecutorOptions {
   clock: Clock;
   logger: Logger;
   fenceTerm: number;
+  /** The field manager of all writes. */
+  fieldManager?: string;
   certificates?: CertificateSigner | undefined;
   checkPolicyTypes?: ((policy: KubeObject) => readonly ExpressionWarning[]) | undefined;
   probePort?: ManagerOptions["probePort"];
@@ -35,7 +37,7 @@ export class Executor {
     this.#options = options;
   }
 
-  #recorder(component: string): EventRecorder {
+  recorder(component: string): EventRecorder {
     return this.#recorders.getOrInsertComputed(component, () => {
       const { client, clock, logger } = this.#options;
       return createEventRecorder({ client, clock, logger, component });
@@ -48,10 +50,10 @@ export class Executor {
     { name: controllerName, eventSource = controllerName }: Pick<Controller, "name" | "eventSource">,
     requeue: (delayMs: number, isRetry: boolean) => void,
   ): Promise<unknown> {
-    const { client, fenceTerm } = this.#options;
-    // Server-side apply uses the controller's name as field manager. Other writes default to the client's user agent.
+    // By default, the field manager is the controller's name for server-side apply, and otherwise the user agent.
     const isApplied = action.type === "patch" && action.patchType === "apply";
-    const write = { fenceTerm, ...(isApplied ? { fieldManager: controllerName, force: true } : {}) };
+    const { client, fenceTerm, fieldManager = isApplied ? controllerName : undefined } = this.#options;
+    const write = { fenceTerm, ...(fieldManager && { fieldManager }), ...(isApplied && { force: true }) };
     switch (action.type) {
       case "get":
         if (action.subresource !== undefined) {
@@ -123,7 +125,7 @@ export class Executor {
         );
       case "event": {
         const { object, eventType, reason, message } = action;
-        this.#recorder(eventSource).event(targetOf(object), eventType, reason, message);
+        this.recorder(eventSource).event(targetOf(object), eventType, reason, message);
         return undefined;
       }
       case "requeueAfter":

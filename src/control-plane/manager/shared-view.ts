@@ -1,9 +1,9 @@
 /**
  * Implements the cache that all controllers share during one term, with one informer per resource. Fields that no
- * controller reads are removed to save memory.
+ * controller reads are removed to save memory. An add-on whose controllers need other fields has a view of its own.
  */
 import { createInformer, dropManagedFields } from "#kube/client/informer.ts";
-import type { IndexedInformer } from "#kube/client/informer.ts";
+import type { IndexedInformer, InformerOptions } from "#kube/client/informer.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { View } from "#control-plane/controllers/controller.ts";
 import { viewIndexes } from "#control-plane/controllers/indexes.ts";
@@ -17,13 +17,24 @@ export type ChangeHandler = (
   old: KubeObject | undefined,
 ) => void;
 
-export class SharedView implements View {
-  readonly #options: { client: ApiClient; clock: Clock; random: Random; logger: Logger };
-  readonly #informers = new Map<string, { resource: Resource; informer: IndexedInformer }>();
-  readonly #handlers = new Map<string, ChangeHandler[]>();
-  readonly #globalHandlers: ChangeHandler[] = [];
+export interface SharedViewOptions {
+  client: ApiClient;
+  clock: Clock;
+  random?: Random;
+  logger: Logger;
+  /** Selects the objects, fields and indexes to cache, in place of those that the built-in controllers need. */
+  cachingOf?(
+    resource: Resource,
+  ): Pick<InformerOptions<KubeObject>, "labelSelector" | "transform" | "indexes">;
+}
 
-  constructor(options: { client: ApiClient; clock: Clock; random: Random; logger: Logger }) {
+export class SharedView implements View {
+  readonly #options: SharedViewOptions;
+  readonly #informers = new Map<string, { resource: Resource; informer: IndexedInformer }>();
+  readonly #handlers = new Map<string, Set<ChangeHandler>>();
+  readonly #globalHandlers = new Set<ChangeHandler>();
+
+  constructor(options: SharedViewOptions) {
     this.#options = options;
   }
 
@@ -31,12 +42,11 @@ export class SharedView implements View {
   ensure(resource: Resource, metadataOnly = false): void {
     const key = keyOf(resource);
     if (this.#informers.has(key)) return;
-    const informer = createInformer({
-      ...this.#options,
-      resource,
+    const caching = this.#options.cachingOf?.(resource) ?? {
       indexes: viewIndexes,
       transform: metadataOnly ? onlyMetadata : stripUnusedFields,
-    });
+    };
+    const informer = createInformer({ ...this.#options, resource, ...caching });
     this.#informers.set(key, { resource, informer });
     const notify = (object: KubeObject | undefined, old: KubeObject | undefined): void => {
       for (const handler of this.#handlers.get(key) ?? []) handler(resource, object, old);
@@ -58,13 +68,19 @@ export class SharedView implements View {
     this.#informers.delete(key);
   }
 
-  onChange(resource: Resource, handler: ChangeHandler): void {
-    const key = keyOf(resource);
-    this.#handlers.set(key, [...(this.#handlers.get(key) ?? []), handler]);
+  /** Returns a function that unsubscribes. */
+  onChange(resource: Resource, handler: ChangeHandler): () => void {
+    const handlers = this.#handlers.getOrInsert(keyOf(resource), new Set()).add(handler);
+    return () => handlers.delete(handler);
   }
 
-  onAnyChange(handler: ChangeHandler): void {
-    this.#globalHandlers.push(handler);
+  onAnyChange(handler: ChangeHandler): () => void {
+    this.#globalHandlers.add(handler);
+    return () => this.#globalHandlers.delete(handler);
+  }
+
+  get isSynced(): boolean {
+    return this.#informers.values().every(({ informer }) => informer.synced);
   }
 
   async whenSynced(resources: readonly Resource[]): Promise<void> {
