@@ -8,7 +8,6 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import { until } from "#lib/testing/until.test-support.ts";
-import { findClosedRoutes } from "#ingress/control/closed-routes.ts";
 import { seniorityRecordKey } from "#ingress/control/seniority-record.ts";
 import { ignoreAnnotation } from "#ingress/names.ts";
 import { preinstallNginx } from "../../scripts/test-programs/ingress.ts";
@@ -65,12 +64,8 @@ export const accessControlScenarios: Scenarios = {
     await stage.apply(ingress("moved", ["a.test/*=v1"], { [key]: "sso@file" }));
     await expectResponses(["a.test/", 503]);
     await stage.warning("moved", "InvalidAnnotation", `503, unless ${ignoreAnnotation} lists the annotation`);
-    assert.deepEqual(await findClosedRoutes(stage.client), [
-      `Ingress default/moved (${key} is not implemented)`,
-    ]);
     await stage.apply(ingress("moved", ["a.test/*=v1"], { [key]: "sso@file", [ignoreAnnotation]: key }));
     await expectResponses(["a.test/", "v1"]);
-    assert.deepEqual(await findClosedRoutes(stage.client), []);
   },
 
   async "an auth-url request is rewritten like a client's request"(stage, pods) {

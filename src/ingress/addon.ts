@@ -4,12 +4,12 @@
  */
 import type { AddonServer } from "#addons/manager/addon.ts";
 import { StatusError } from "#lib/base/errors.ts";
-import type { ControllerOptions } from "./control/controller.ts";
+import type { ServerOptions } from "./control/server.ts";
 import { className, controllerName, httpPort, httpsPort } from "./names.ts";
 import { ingressService } from "./plan/service-object.ts";
 
 export interface IngressAddonOptions extends Pick<
-  ControllerOptions,
+  ServerOptions,
   "onLeadership" | "isReserved" | "clusterDomain" | "hasExternalProxy"
 > {
   /** The directory of this node's proxy. Undefined if the node runs no pods. */
@@ -39,7 +39,6 @@ export function ingressAddon({ dir, ...options }: IngressAddonOptions): AddonSer
         throw new StatusError("Forbidden", cause.message, { cause });
       });
     },
-    start: async (context) =>
-      (await import("./control/controller.ts")).startController({ ...context, ...options }),
+    start: async (context) => (await import("./control/server.ts")).startServer({ ...context, ...options }),
   };
 }

@@ -11,7 +11,6 @@ import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { builtIn } from "../control/resources.ts";
 import { ObjectCache } from "../control/object-cache.ts";
 import { ingressKey, ingressMetadata } from "../names.ts";
-import type { Objects } from "../plan/view.ts";
 import { AcmeIssuer } from "./issuer.ts";
 import { readLedger } from "./ledger.ts";
 import type { orderCertificate } from "./order.ts";
@@ -46,7 +45,7 @@ async function startCluster(t: TestContext, settings = {}) {
     await api.close();
   });
   await client.create(builtIn.ConfigMap, { metadata: ingressMetadata, data: settings });
-  await until(() => cache.isSynced && cache.informerOf("ConfigMap")?.get(ingressKey), "the informers");
+  await until(() => cache.isSynced && cache.get("ConfigMap", ingressKey), "the informers");
   const orders: string[] = [];
   const replaced: (string | undefined)[] = [];
   const windows = new Map<string, RenewalWindow>();
@@ -80,9 +79,9 @@ async function startCluster(t: TestContext, settings = {}) {
     replaced,
     windows,
     polls,
-    stored: (key: string) => cache.informerOf("Secret")?.get(key) as Objects["Secret"],
+    stored: (key: string) => cache.get("Secret", key)!,
     failures: () => readLedger(cache).failures,
-    secret: (key: string) => cache.informerOf("Secret")?.get(key)?.["data"] as object | undefined,
+    secret: (key: string) => cache.get("Secret", key)?.data,
     /** Starts a new leader. Each key is "namespace/hostname", and names the Secret. */
     async lead(...keys: string[]) {
       await issuer?.close();

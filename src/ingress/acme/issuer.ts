@@ -204,7 +204,7 @@ export class AcmeIssuer {
     const stored = await (resourceVersion === undefined
       ? client.create(builtIn.Secret, secret, this.#options)
       : client.patch(builtIn.Secret, namespace, name, "merge", renewal, this.#options));
-    this.#cache.informerOf("Secret")?.apply(stored);
+    this.#cache.view.apply(builtIn.Secret, stored);
   }
 
   /** Starts the task's next backoff pause, and returns its duration. */
@@ -249,7 +249,7 @@ export class AcmeIssuer {
   }
 
   #updateLedger(change: Partial<Ledger>): Promise<void> {
-    return writeLedger(this.#cache, change, this.#options);
+    return writeLedger(this.#deps.client, this.#cache, change, this.#options);
   }
 
   #quotaOf({ owner, server }: Task): Quota {
@@ -272,13 +272,11 @@ export class AcmeIssuer {
   }
 
   #settings(): Record<string, string> {
-    return (
-      (this.#cache.informerOf("ConfigMap")?.get(ingressKey) as Objects["ConfigMap"] | undefined)?.data ?? {}
-    );
+    return this.#cache.get("ConfigMap", ingressKey)?.data ?? {};
   }
 
   #secret(key: string): Objects["Secret"] | undefined {
-    return this.#cache.informerOf("Secret")?.get(key) as Objects["Secret"] | undefined;
+    return this.#cache.get("Secret", key);
   }
 
   #isDue(task: Task): boolean {
@@ -319,7 +317,7 @@ export class AcmeIssuer {
   async #accountKey(): Promise<string> {
     if (this.#secret(accountKey) === undefined) {
       const created = await this.#deps.client.create(builtIn.Secret, newAccount(), this.#options);
-      this.#cache.informerOf("Secret")?.apply(created);
+      this.#cache.view.apply(builtIn.Secret, created);
     }
     const secret = this.#secret(accountKey);
     if (thumbprintOf(secret) === undefined)

@@ -8,10 +8,10 @@ import { tryParseJson } from "#lib/base/validate.ts";
 import type { Schema } from "#lib/base/validate.ts";
 import { equalJson } from "#lib/base/json.ts";
 import { textType, rulesOfKeys } from "#kube/contracts/config-key.ts";
-import type { WriteOptions } from "#kube/client/types.ts";
+import type { Client, WriteOptions } from "#kube/client/types.ts";
+import { configMaps } from "#kube/kinds/resources.ts";
 import type { ObjectCache } from "../control/object-cache.ts";
 import { ingressMetadata } from "../names.ts";
-import type { Objects } from "../plan/view.ts";
 import type { Usage } from "./quota.ts";
 
 export interface Ledger {
@@ -27,8 +27,7 @@ const ledgerType = textType("a JSON object", (text) => tryParseJson(anyObject, t
 export const ledgerRules = rulesOfKeys([field], ledgerType);
 
 export function readLedger(cache: ObjectCache): Ledger {
-  const stored = cache.informerOf("ConfigMap")?.get(`${metadata.namespace}/${metadata.name}`);
-  const text = (stored as Objects["ConfigMap"] | undefined)?.data?.[field] ?? "{}";
+  const text = cache.get("ConfigMap", `${metadata.namespace}/${metadata.name}`)?.data?.[field] ?? "{}";
   // Only a manual edit can corrupt the ledger. Like a deletion, that resets the quotas and must not stop renewals.
   const parsed = tryParseJson(anyObject, text);
   const validEntries = <T>(name: keyof Ledger, schema: Schema<T>) =>
@@ -40,6 +39,7 @@ export function readLedger(cache: ObjectCache): Ledger {
 
 /** Writes nothing if the ledger is unchanged. */
 export async function writeLedger(
+  client: Client,
   cache: ObjectCache,
   change: Partial<Ledger>,
   options: WriteOptions,
@@ -48,5 +48,7 @@ export async function writeLedger(
   const ledger = { ...old, ...change };
   if (equalJson(ledger, old)) return;
   const object = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { [field]: JSON.stringify(ledger) } };
-  await cache.apply("ConfigMap", object, options);
+  const forced = { ...options, force: true };
+  const stored = await client.patch(configMaps, metadata.namespace, metadata.name, "apply", object, forced);
+  cache.view.apply(configMaps, stored);
 }

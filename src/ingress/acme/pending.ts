@@ -6,7 +6,6 @@ import { hash } from "node:crypto";
 import { builtIn, fieldManager } from "../control/resources.ts";
 import type { IngressDeps, ObjectCache } from "../control/object-cache.ts";
 import { ingressMetadata } from "../names.ts";
-import type { Objects } from "../plan/view.ts";
 import type { IssuedCertificate } from "./order.ts";
 
 const metadata = { namespace: ingressMetadata.namespace, name: `${ingressMetadata.name}-acme-pending` };
@@ -42,8 +41,7 @@ export class PendingCertificates {
   }
 
   #stored(): Record<string, string> | undefined {
-    const secret = this.#cache.informerOf("Secret")?.get(`${metadata.namespace}/${metadata.name}`);
-    return (secret as Objects["Secret"] | undefined)?.data;
+    return this.#cache.get("Secret", `${metadata.namespace}/${metadata.name}`)?.data;
   }
 
   /**
@@ -63,7 +61,7 @@ export class PendingCertificates {
             { data },
             { fieldManager },
           ));
-      this.#cache.informerOf("Secret")?.apply(stored);
+      this.#cache.view.apply(builtIn.Secret, stored);
     } catch (error) {
       logger.warn("failed to update the Secret of pending ACME certificates", { error: String(error) });
     }

@@ -3,14 +3,18 @@
  * not delete the CRDs or the GatewayClass. Objects that a user has installed or changed are never overwritten.
  */
 import { unlessMissing } from "#addons/manager/custom/dynamic-client.ts";
+import { create, find, ignoring } from "#control-plane/controllers/controller.ts";
+import type { Controller } from "#control-plane/controllers/controller.ts";
 import { ignoreReasons } from "#lib/base/errors.ts";
-import type { Client, ResourceName } from "#kube/client/types.ts";
+import type { Client } from "#kube/client/types.ts";
 import { defaultIngressClass } from "#kube/kinds/default-class.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
+import { apiVersionOf } from "#kube/kinds/object.ts";
+import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { customResourceDefinitions } from "#kube/kinds/resources.ts";
 import { gatewayApiCrds, crdRevision, revisionAnnotation } from "../definitions/definitions.ts";
 import { className, controllerName } from "../names.ts";
-import { gatewayGroup } from "../plan/gateway-api.ts";
+import { resourceIn, triggeredByPlans } from "./plan-source.ts";
+import type { PlanSource } from "./plan-source.ts";
 import { builtIn, fieldManager } from "./resources.ts";
 
 const defaultAnnotation = "ingressclass.kubernetes.io/is-default-class";
@@ -21,7 +25,10 @@ export async function installCrds(client: Client): Promise<void> {
     const live = await unlessMissing(
       client.get(customResourceDefinitions, undefined, crd.metadata.name ?? ""),
     );
-    if (live === undefined) await createIfMissing(client, customResourceDefinitions, crd);
+    if (live === undefined)
+      await client
+        .create(customResourceDefinitions, crd, { fieldManager })
+        .catch(ignoreReasons("AlreadyExists"));
     else if (isUnmodifiedAndOutdated(live)) {
       const annotations = { ...live.metadata.annotations, ...crd.metadata.annotations };
       const updated = { ...live, metadata: { ...live.metadata, annotations }, spec: crd["spec"] };
@@ -30,16 +37,23 @@ export async function installCrds(client: Client): Promise<void> {
   }
 }
 
-export async function installGatewayClass(client: Client, resource: ResourceName): Promise<void> {
-  const apiVersion = `${gatewayGroup}/${resource.version}`;
-  const gatewayClass = {
-    apiVersion,
-    kind: "GatewayClass",
-    metadata: { name: className },
-    spec: { controllerName },
+/** Creates a missing GatewayClass once in each term, and again if its CRD is installed again. */
+export function gatewayClassController(plans: PlanSource): Controller {
+  let installedIn: Resource | undefined;
+  return {
+    ...triggeredByPlans(plans, 0),
+    name: "ingress-gateway-class",
+    writes: [],
+    *plan(view) {
+      const resource = resourceIn(view, "GatewayClass");
+      if (resource === undefined || resource === installedIn) return;
+      const type = { apiVersion: apiVersionOf(resource), kind: resource.kind };
+      const gatewayClass = { ...type, metadata: { name: className }, spec: { controllerName } };
+      if ((yield* find(resource, undefined, className)) === undefined)
+        yield* ignoring(["AlreadyExists"], create(resource, gatewayClass));
+      installedIn = resource;
+    },
   };
-  if ((await unlessMissing(client.get(resource, undefined, className))) === undefined)
-    await createIfMissing(client, resource, gatewayClass);
 }
 
 /**
@@ -69,8 +83,4 @@ function isUnmodifiedAndOutdated({ metadata: { annotations, managedFields = [] }
     (each) => each.manager === fieldManager || !each.fieldsV1?.["f:spec"],
   );
   return isUntouched && Number(annotations?.[revisionAnnotation]) < crdRevision;
-}
-
-async function createIfMissing(client: Client, resource: ResourceName, object: KubeObject): Promise<void> {
-  await client.create(resource, object, { fieldManager }).catch(ignoreReasons("AlreadyExists"));
 }

@@ -1,31 +1,28 @@
 /**
- * Runs the informers from which the ingress controller computes its plan (the routing table and statuses). They cache
+ * Selects the objects from which the ingress controller computes its plan (the routing table and statuses). It caches
  * only the fields that the plan reads, such as a few keys of Secrets and ConfigMaps. Gateway API kinds are watched in a
  * version that their CRD serves, because users can replace or delete the CRDs at any time.
  */
+import { SharedView } from "#control-plane/manager/shared-view.ts";
+import type { SharedViewOptions } from "#control-plane/manager/shared-view.ts";
 import type { NodeStatus, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
-import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
-import type { Client, ResourceName, WriteOptions } from "#kube/client/types.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { servingPorts } from "#kube/kinds/core/host-ports.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
+import { apiVersionOf } from "#kube/kinds/object.ts";
+import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { customResourceDefinitions } from "#kube/kinds/resources.ts";
 import type { CustomResourceDefinition } from "#kube/kinds/resources.ts";
 import { endpointsManager } from "../names.ts";
 import { nginxSettingKeys } from "../plan/settings.ts";
 import { gatewayGroup } from "../plan/gateway-api.ts";
 import { keyOf, namespaceOf } from "../plan/view.ts";
-import type { DataKind, Kind } from "../plan/view.ts";
+import type { DataKind, Kind, Objects } from "../plan/view.ts";
 import { builtIn, gatewayKinds } from "./resources.ts";
 import { validateGatewayObject } from "./validation.ts";
 
-export interface IngressDeps {
-  client: Client;
-  clock: Clock;
-  logger: Logger;
-}
+export type IngressDeps = Pick<SharedViewOptions, "client" | "clock" | "logger">;
 
 /** A call without objects means that the kind's informer has synced, or that the kind is no longer served. */
 export type OnChange = (kind: Kind, object?: KubeObject, old?: KubeObject) => void;
@@ -44,42 +41,44 @@ function isWatchedOnDemand(kind: string): kind is "Pod" | "NetworkPolicy" {
 }
 
 export class ObjectCache {
+  /** The leader's controllers read this view, and the results of their writes are applied to it. */
+  readonly view: SharedView;
   readonly #deps: IngressDeps;
   readonly #onChange: OnChange;
-  readonly #crds: IndexedInformer<CrdVersions>;
-  readonly #watches = new Map<Kind, { resource: ResourceName; informer: IndexedInformer }>();
+  readonly #watched = new Map<Kind, Resource>();
   readonly #wholeObjects = new Map<string, IndexedInformer>();
 
-  constructor(deps: IngressDeps, onChange: OnChange) {
-    this.#deps = deps;
+  constructor({ client, clock, logger }: IngressDeps, onChange: OnChange) {
+    this.#deps = { client, clock, logger };
     this.#onChange = onChange;
-    for (const [kind, resource] of Object.entries(builtIn))
-      if (!isWatchedOnDemand(kind)) this.#watch(kind as Kind, resource);
-    this.#crds = createInformer({
-      ...deps,
-      resource: customResourceDefinitions as ResourceName,
-      transform: servedVersions,
+    this.view = new SharedView({ ...this.#deps, cachingOf });
+    this.view.onAnyChange((resource, object, old) => {
+      if (resource === customResourceDefinitions) this.#syncGatewayWatches();
+      else onChange(resource.kind as Kind, object, old);
     });
-    this.#crds.onChange(() => this.#syncGatewayWatches());
-    void this.#crds.whenSynced().then(() => onChange("GatewayClass"));
+    for (const resource of Object.values(builtIn))
+      if (!isWatchedOnDemand(resource.kind)) this.#watch(resource);
+    this.view.ensure(customResourceDefinitions);
+    void this.view.whenSynced([customResourceDefinitions]).then(() => onChange("GatewayClass"));
   }
 
   /** True if all informers have synced. A table computed earlier would remove routes from running proxies. */
   get isSynced(): boolean {
-    return (
-      this.#crds.synced &&
-      this.#watches.values().every(({ informer }) => informer.synced) &&
-      this.#wholeObjects.values().every(({ synced }) => synced)
-    );
+    return this.view.isSynced && this.#wholeObjects.values().every(({ synced }) => synced);
   }
 
-  /** May start to watch the kind. `isSynced` is then false until the new informer has synced. */
-  informerOf(kind: Kind): IndexedInformer | undefined {
-    if (isWatchedOnDemand(kind) && !this.#watches.has(kind)) this.#watch(kind, builtIn[kind]);
-    return this.#watches.get(kind)?.informer;
+  /** `key` is "namespace/name", or "name". */
+  get<K extends Kind>(kind: K, key: string): Objects[K] | undefined {
+    const resource = this.#resourceOf(kind);
+    return resource && (this.view.get(resource, undefined, key) as Objects[K] | undefined);
   }
 
-  /** Watches one object with all its keys, until `retainWhole` omits it. This affects `isSynced` like `informerOf`. */
+  list(kind: Kind): KubeObject[] {
+    const resource = this.#resourceOf(kind);
+    return resource ? this.view.list(resource) : [];
+  }
+
+  /** Watches one object with all its keys, until `retainWhole` omits it. `isSynced` is false until it has been read. */
   watchWhole(kind: DataKind, target: KubeObject): IndexedInformer {
     return this.#wholeObjects.getOrInsertComputed(`${kind} ${keyOf(target)}`, () => {
       const informer = createInformer<KubeObject>({
@@ -89,7 +88,8 @@ export class ObjectCache {
         fieldSelector: `metadata.name=${target.metadata.name}`,
         transform: (object) => trimObject({ ...object, kind }, () => true),
       });
-      this.#reportChanges(kind, informer);
+      informer.onChange((object, old) => this.#onChange(kind, object, old));
+      void informer.whenSynced().then(() => this.#onChange(kind));
       return informer;
     });
   }
@@ -102,66 +102,48 @@ export class ObjectCache {
     }
   }
 
-  resourceOf(kind: Kind): ResourceName | undefined {
-    return this.#watches.get(kind)?.resource;
-  }
-
-  /** Applies an object server-side, and caches the result so that the next plan does not wait for the watch. */
-  async apply(kind: keyof typeof builtIn, object: KubeObject, options: WriteOptions): Promise<void> {
-    const { namespace, name = "" } = object.metadata;
-    const forced = { ...options, force: true };
-    const stored = await this.#deps.client.patch<KubeObject>(
-      builtIn[kind],
-      namespace,
-      name,
-      "apply",
-      object,
-      forced,
-    );
-    this.informerOf(kind)?.apply(stored);
-  }
-
   stop(): void {
-    this.#crds.stop();
     this.retainWhole(new Set());
-    for (const { informer } of this.#watches.values()) informer.stop();
+    this.#watched.clear();
+    this.view.stop();
+  }
+
+  /** May start to watch the kind. `isSynced` is then false until the new informer has synced. */
+  #resourceOf(kind: Kind): Resource | undefined {
+    if (isWatchedOnDemand(kind) && !this.#watched.has(kind)) this.#watch(builtIn[kind]);
+    return this.#watched.get(kind);
   }
 
   #syncGatewayWatches(): void {
     for (const [name, { plural, versions }] of Object.entries(gatewayKinds)) {
-      const kind = name as Kind;
-      const served = this.#crds.get(`${plural}.${gatewayGroup}`)?.served ?? [];
-      const version = versions.find((each) => served.includes(each));
-      if (version === this.resourceOf(kind)?.version) continue;
-      this.informerOf(kind)?.stop();
-      this.#watches.delete(kind);
+      const [kind, watched] = [name as Kind, this.#watched.get(name as Kind)];
+      const crd = this.view.get(customResourceDefinitions, undefined, `${plural}.${gatewayGroup}`);
+      const version = versions.find((each) => (crd as CrdVersions | undefined)?.served.includes(each));
+      if (version === watched?.version) continue;
+      if (watched) this.view.drop(watched);
+      this.#watched.delete(kind);
       if (version === undefined) this.#onChange(kind);
-      else this.#watch(kind, { group: gatewayGroup, version, plural });
+      else this.#watch({ group: gatewayGroup, version, plural, kind, namespaced: kind !== "GatewayClass" });
     }
   }
 
-  #watch(kind: Kind, resource: ResourceName): void {
-    const apiVersion = [resource.group, resource.version].filter(Boolean).join("/");
-    const informer = createInformer({
-      ...this.#deps,
-      resource,
-      transform: (object) => trimObject({ ...object, apiVersion, kind }),
-      ...(kind === "Endpoints" && { labelSelector: `${endpointsManager.label}=${endpointsManager.value}` }),
-      ...(kind === "EndpointSlice" && { indexes: { service: (slice) => [serviceOf(slice)] } }),
-    });
-    this.#watches.set(kind, { resource, informer });
-    this.#reportChanges(kind, informer);
-  }
-
-  #reportChanges(kind: Kind, informer: IndexedInformer): void {
-    informer.onChange((object, old) => this.#onChange(kind, object, old));
-    // `whenSynced` rejects only if the informer is stopped.
-    informer.whenSynced().then(
-      () => this.#onChange(kind),
-      () => undefined,
-    );
+  #watch(resource: Resource): void {
+    const kind = resource.kind as Kind;
+    this.#watched.set(kind, resource);
+    this.view.ensure(resource);
+    void this.view.whenSynced([resource]).then(() => this.#onChange(kind));
   }
 }
+
+const cachingOf: NonNullable<SharedViewOptions["cachingOf"]> = (resource) => {
+  if (resource === customResourceDefinitions) return { transform: servedVersions };
+  const [apiVersion, kind] = [apiVersionOf(resource), resource.kind];
+  return {
+    transform: (object) => trimObject({ ...object, apiVersion, kind }),
+    ...(kind === "Endpoints" && { labelSelector: `${endpointsManager.label}=${endpointsManager.value}` }),
+    ...(kind === "EndpointSlice" && { indexes: { service: (slice) => [serviceOf(slice)] } }),
+  };
+};
 
 export function serviceOf(slice: KubeObject): string {
   return `${namespaceOf(slice)}/${slice.metadata.labels?.["kubernetes.io/service-name"]}`;
@@ -183,12 +165,11 @@ function trimObject(object: KubeObject, keepsKey = isCachedKey): KubeObject {
     return { kind, metadata: kept, spec: { containers } };
   }
   if (kind === "Node") {
-    const { addresses, conditions = [], nodeInfo } = (object["status"] ?? {}) as NodeStatus;
+    const { addresses, conditions = [] } = (object["status"] ?? {}) as NodeStatus;
     const ready = conditions
       .filter(({ type }) => type === "Ready")
       .map(({ type, status }) => ({ type, status }));
-    const version = { kubeletVersion: nodeInfo?.kubeletVersion };
-    return { kind, metadata, status: { addresses, conditions: ready, nodeInfo: version } };
+    return { kind, metadata, status: { addresses, conditions: ready } };
   }
   if (kind !== "Secret" && kind !== "ConfigMap") return object;
   const data = Object.entries((object["data"] ?? {}) as Record<string, string>)

@@ -4,15 +4,17 @@
  * control-plane nodes and the next leader read it. Each line is a subject (usually a hostname), followed by the
  * namespaces that claim it.
  */
+import { on, patch } from "#control-plane/controllers/controller.ts";
+import type { Controller } from "#control-plane/controllers/controller.ts";
 import { rulesOfKeys } from "#kube/contracts/config-key.ts";
-import { Reconciler } from "#lib/async/reconciler.ts";
+import { configMaps } from "#kube/kinds/resources.ts";
 import { ingressMetadata } from "../names.ts";
 import { fairShare } from "../plan/budgets.ts";
 import type { Seniority } from "../plan/owners.ts";
 import { keyOf } from "../plan/view.ts";
-import type { Objects, View } from "../plan/view.ts";
-import { fieldManager } from "./resources.ts";
-import type { IngressDeps, ObjectCache } from "./object-cache.ts";
+import type { View } from "../plan/view.ts";
+import { planKey, triggeredByPlans } from "./plan-source.ts";
+import type { PlanSource } from "./plan-source.ts";
 
 const metadata = { namespace: ingressMetadata.namespace, name: `${ingressMetadata.name}-hostnames` };
 export const seniorityRecordKey = keyOf({ metadata });
@@ -20,10 +22,29 @@ const field = "hostname-claims";
 export const rules = rulesOfKeys([field]);
 /** A ConfigMap is limited to 1 MiB. */
 const recordBytesMax = 900_000;
+const delayMs = 250;
 
 /** Formatting and parsing are cached, because most routing changes affect no claim. */
 const formatCache = new WeakMap<Seniority, string>();
 const parseCache = new WeakMap<object, Seniority>();
+
+export function seniorityController(plans: PlanSource): Controller {
+  return {
+    ...triggeredByPlans(plans, delayMs),
+    name: "ingress-seniority",
+    triggers: [
+      { ...on(configMaps, (each) => (keyOf(each) === seniorityRecordKey ? [planKey] : [])), delayMs },
+    ],
+    writes: [configMaps],
+    *plan(view) {
+      if (plans.latest === undefined) return;
+      const text = formatCache.getOrInsertComputed(plans.latest.seniority, formatSeniority);
+      if (text === (view.get(configMaps, metadata.namespace, metadata.name)?.data?.[field] ?? "")) return;
+      const object = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { [field]: text } };
+      yield* patch(configMaps, object, "apply", object);
+    },
+  };
+}
 
 export function storedSeniority(view: Pick<View, "get">): Seniority {
   const data = view.get("ConfigMap", seniorityRecordKey)?.data ?? {};
@@ -46,29 +67,4 @@ export function formatSeniority(seniority: Seniority): string {
     return { key, namespace: holders[0]!, cost: key.length };
   });
   return [...fairShare(demands, recordBytesMax)].sort().join("");
-}
-
-export class SeniorityRecorder {
-  readonly #reconciler: Reconciler;
-  #seniority: Seniority = new Map();
-
-  constructor(deps: IngressDeps, cache: ObjectCache, fenceTerm: number) {
-    const timing = { name: "recording the owners of hostnames", coalesceMs: 250, resyncMs: 1_800_000 };
-    this.#reconciler = new Reconciler({ ...deps, ...timing }, async () => {
-      const stored: Objects["ConfigMap"] | undefined = cache.informerOf("ConfigMap")?.get(seniorityRecordKey);
-      const text = formatCache.getOrInsertComputed(this.#seniority, formatSeniority);
-      if (text === (stored?.data?.[field] ?? "")) return;
-      const object = { apiVersion: "v1", kind: "ConfigMap", metadata, data: { [field]: text } };
-      await cache.apply("ConfigMap", object, { fieldManager, fenceTerm });
-    });
-  }
-
-  update(seniority: Seniority): void {
-    this.#seniority = seniority;
-    this.#reconciler.trigger();
-  }
-
-  close(): Promise<void> {
-    return this.#reconciler.close();
-  }
 }

@@ -1,78 +1,72 @@
-/**
- * Runs on the leader: reconciles the Services and their endpoints that point to the nodes' ingress proxies with the
- * `Plan`, the desired state that the ingress controller computes. It is separate from the status reporter, so that a
- * namespace that rejects its Gateway's Service does not delay any status update.
- */
-import { unlessMissing } from "#addons/manager/custom/dynamic-client.ts";
+/** The controller that writes the planned Services and endpoints, which point to the nodes' ingress proxies. */
+import { ignoreNotFound, on, patch, record, remove } from "#control-plane/controllers/controller.ts";
+import type { Controller, Plan, View } from "#control-plane/controllers/controller.ts";
+import { collectErrors } from "#control-plane/controllers/independently.ts";
+import { isNamespaceTerminating } from "#control-plane/controllers/workloads/pod-control.ts";
+import type { KubeObject, Resource } from "#kube/kinds/object.ts";
+import { endpoints, endpointSlices, services } from "#kube/kinds/resources.ts";
 import { StatusError } from "#lib/base/errors.ts";
-import type { EventRecorder } from "#kube/client/event-recorder.ts";
-import { Reconciler } from "#lib/async/reconciler.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
-import type { Plan } from "../plan/plan.ts";
-import { keyOf, namespaceOf } from "../plan/view.ts";
-import { builtIn, fieldManager } from "./resources.ts";
-import type { IngressDeps, ObjectCache } from "./object-cache.ts";
+import { sliceManager } from "../names.ts";
+import { namespaceOf } from "../plan/view.ts";
+import { planKey, triggeredByPlans } from "./plan-source.ts";
+import type { PlanSource } from "./plan-source.ts";
+import { builtIn } from "./resources.ts";
 
-export class ServiceReconciler {
-  readonly #deps: IngressDeps;
-  readonly #cache: ObjectCache;
-  readonly #events: EventRecorder;
-  readonly #fenceTerm: number;
-  readonly #reconciler: Reconciler;
-  #plan: Plan | undefined;
-  /** For each object, the JSON that was applied together with the resulting resourceVersion. */
-  #applied = new Set<string>();
+const delayMs = 20;
 
-  constructor(deps: IngressDeps, cache: ObjectCache, events: EventRecorder, term: number) {
-    [this.#deps, this.#cache, this.#events, this.#fenceTerm] = [deps, cache, events, term];
-    const timing = { name: "reconciling the ingress Services", coalesceMs: 20, resyncMs: 1_800_000 };
-    this.#reconciler = new Reconciler({ ...deps, ...timing }, () => this.#reconcile());
-  }
+export function serviceController(plans: PlanSource): Controller {
+  /** The objects that are up to date, as `stateOf` describes them. */
+  let applied = new Set<string>();
+  return {
+    ...triggeredByPlans(plans, delayMs),
+    name: "ingress-services",
+    triggers: [
+      { ...on(endpoints, () => [planKey]), delayMs },
+      { ...on(endpointSlices, (slice) => (isOwnSlice(slice) ? [planKey] : [])), delayMs },
+    ],
+    reads: [services],
+    writes: [services, endpoints, endpointSlices],
+    *plan(view) {
+      const { objects = [], staleServices = [] } = plans.latest ?? {};
+      const previous = applied;
+      applied = new Set();
+      const errors = [
+        ...(yield* collectErrors(objects, function* (object) {
+          if (!previous.has(stateOf(view, object))) yield* apply(object);
+          applied.add(stateOf(view, object));
+        })),
+        ...(yield* collectErrors(staleServices, (service) => ignoreNotFound(remove(services, service)))),
+      ];
+      // The manager does not retry after that error, so it must not hide the others.
+      for (const error of errors) if (!isNamespaceTerminating(error)) throw error;
+    },
+  };
+}
 
-  /** Call this for each new plan, and again with the same plan if another client may have changed an object. */
-  update(plan: Plan): void {
-    this.#plan = plan;
-    this.#reconciler.trigger();
-  }
-
-  /** Stops reconciling, then deletes `staleServices`. */
-  async close(staleServices: readonly KubeObject[] = []): Promise<void> {
-    await this.#reconciler.close();
-    for (const service of staleServices) await this.#remove(service);
-  }
-
-  async #reconcile(): Promise<void> {
-    const { objects = [], staleServices = [] } = this.#plan ?? {};
-    const applied = new Set<string>();
-    const failures: unknown[] = [];
-    const collectError = (error: unknown): void => void failures.push(error);
-    for (const object of objects) await this.#apply(object).then((state) => applied.add(state), collectError);
-    for (const service of staleServices) await this.#remove(service).catch(collectError);
-    this.#applied = applied;
-    if (failures.length > 0) throw failures[0];
-  }
-
-  async #apply(object: KubeObject): Promise<string> {
-    const kind = object.kind as "Service" | "EndpointSlice" | "Endpoints";
-    const informer = this.#cache.informerOf(kind);
-    const state = (): string =>
-      JSON.stringify([object, informer?.get(keyOf(object))?.metadata.resourceVersion]);
-    if (this.#applied.has(state())) return state();
-    try {
-      await this.#cache.apply(kind, object, { fieldManager, fenceTerm: this.#fenceTerm });
-    } catch (error) {
-      const [owner] = object.metadata.ownerReferences ?? [];
-      const namespace = namespaceOf(object);
-      if (error instanceof StatusError && owner?.kind === "Gateway")
-        this.#events.event({ ...owner, namespace }, "Warning", "FailedCreate", error.message);
-      throw error;
+function* apply(object: KubeObject): Plan {
+  try {
+    yield* patch(resourceOf(object), object, "apply", object);
+  } catch (error) {
+    const [owner] = object.metadata.ownerReferences ?? [];
+    if (error instanceof StatusError && owner?.kind === "Gateway") {
+      const { apiVersion, kind, name, uid } = owner;
+      const gateway = { apiVersion, kind, metadata: { namespace: namespaceOf(object), name, uid } };
+      yield* record(gateway, "Warning", "FailedCreate", error.message);
     }
-    return state();
+    throw error;
   }
+}
 
-  async #remove({ metadata: { namespace, name = "" } }: KubeObject): Promise<void> {
-    await unlessMissing(
-      this.#deps.client.delete(builtIn.Service, namespace, name, { fenceTerm: this.#fenceTerm }),
-    );
-  }
+/** Returns the desired object together with the version of the stored one. */
+function stateOf(view: View, object: KubeObject): string {
+  const { namespace, name = "" } = object.metadata;
+  return JSON.stringify([object, view.get(resourceOf(object), namespace, name)?.metadata.resourceVersion]);
+}
+
+function isOwnSlice({ metadata }: KubeObject): boolean {
+  return metadata.labels?.[sliceManager.label] === sliceManager.value;
+}
+
+function resourceOf({ kind }: KubeObject): Resource {
+  return builtIn[kind as "Service" | "EndpointSlice" | "Endpoints"];
 }

@@ -7,6 +7,7 @@ import { rootCertificates } from "node:tls";
 import { equalJson } from "#lib/base/json.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { endpointSlices } from "#kube/kinds/resources.ts";
 import { accountKey, thumbprintOf } from "../acme/account.ts";
 import { keyOf, oldestFirst } from "../plan/view.ts";
 import type { DataKind, KeyPair, Kind, Objects, View } from "../plan/view.ts";
@@ -34,13 +35,13 @@ export class TrackingView implements View {
   }
 
   list<K extends Kind>(kind: K): Objects[K][] {
-    const all = (): KubeObject[] => this.#cache.informerOf(kind)?.list().sort(oldestFirst) ?? [];
+    const all = (): KubeObject[] => this.#cache.list(kind).sort(oldestFirst);
     return this.#lists.getOrInsertComputed(kind, all) as Objects[K][];
   }
 
   get<K extends Kind>(kind: K, key: string): Objects[K] | undefined {
     this.#readKeys.add(`${kind} ${key}`);
-    return this.#cache.informerOf(kind)?.get(key) as Objects[K] | undefined;
+    return this.#cache.get(kind, key);
   }
 
   dataOf(kind: DataKind, key: string): Record<string, string> | undefined {
@@ -53,8 +54,7 @@ export class TrackingView implements View {
 
   slicesOf(serviceKey: string): Objects["EndpointSlice"][] {
     this.#readKeys.add(`EndpointSlice ${serviceKey}`);
-    return (this.#cache.informerOf("EndpointSlice")?.byIndex("service", serviceKey) ??
-      []) as Objects["EndpointSlice"][];
+    return this.#cache.view.byIndex(endpointSlices, "service", serviceKey);
   }
 
   keyPairOf(secret: Objects["Secret"]): KeyPair | string {
