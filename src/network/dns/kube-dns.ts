@@ -124,7 +124,7 @@ export function isDnsSlice({ metadata }: KubeObject): boolean {
   return metadata.namespace === namespace && metadata.labels?.[manager.label] === manager.value;
 }
 
-export function isPublishedBy(nodeName: string, { metadata }: KubeObject): boolean {
+function isPublishedBy(nodeName: string, { metadata }: KubeObject): boolean {
   return metadata.namespace === namespace && metadata.name === sliceName(nodeName);
 }
 

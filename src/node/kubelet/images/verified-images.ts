@@ -57,8 +57,7 @@ export class VerifiedImages {
       this.#checks.delete(id);
       if (isUnavailable(error)) throw error;
       this.#logger.warn("failed to verify image", { name, error: errorMessage(error) });
-      // Layers unpacked by earlier releases are unmarked. A disk that is too full to verify them must not stop all pods
-      // after an upgrade.
+      // A disk that is too full to verify unmarked layers must not stop all pods.
       return !(error instanceof CorruptImageError);
     }
   }
