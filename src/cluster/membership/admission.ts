@@ -88,8 +88,6 @@ export interface AdmissionOptions {
   authorities: Authorities;
   settings: ClusterSettings;
   version: string;
-  /** Returns true while this node can still return to its previous release. */
-  mayRollBack(): boolean;
   nowMs(): number;
 }
 

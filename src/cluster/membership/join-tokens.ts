@@ -59,7 +59,7 @@ export async function registerChosenToken(
   options: AdmissionOptions,
   { id, secretHash, proofKey, role, isReusable, ttlSeconds }: v.InferOutput<typeof chosenTokenSchema>,
 ): Promise<IssuedToken> {
-  const token = { id, secretHash, proofKey: sealProofKey(options, proofKey), role, isReusable };
+  const token = { id, secretHash, proofKey: sealProofKey(options.authorities, proofKey), role, isReusable };
   return storeToken(options, { ...token, usedBy: "", expiresAtMs: options.nowMs() + ttlSeconds * 1000 });
 }
 

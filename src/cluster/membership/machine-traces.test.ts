@@ -15,7 +15,8 @@ import { writeStored } from "#cluster/state/stored-json.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
 import { epochOf } from "#datastore/replica/peers/revocations.ts";
 import type { Client } from "#kube/client/types.ts";
-import { backfillMachines, surveyMachines } from "./machine-traces.ts";
+import { surveyMachines } from "./machine-traces.ts";
+import { backfillMachines } from "./machines-migration.ts";
 import { admin, createTestCluster } from "./management.test-support.ts";
 
 const { request: certificateRequest } = await createRequest("n2");
@@ -25,10 +26,10 @@ test("no sequence of events makes the cluster understate what a machine has held
   const events = [
     ...roles,
     "remove",
-    "remove through 0.4.0",
+    "remove without a record",
     "recover",
     "delete Node",
-    "restart",
+    "migrate",
     "upgrade",
   ] as const;
   await fc.assert(
@@ -37,10 +38,10 @@ test("no sequence of events makes the cluster understate what a machine has held
       const history: NodeRole[] = [];
       for (const event of sequence) {
         if (event === "remove") await cluster.remove().catch(ignore(/^Error: 404/));
-        else if (event === "remove through 0.4.0") await cluster.removeWithoutRecord();
+        else if (event === "remove without a record") await cluster.removeWithoutRecord();
         else if (event === "recover") cluster.members.length = 1;
         else if (event === "delete Node") cluster.state.nodes = [];
-        else if (event === "restart") await backfillMachines(cluster.options);
+        else if (event === "migrate") await backfillMachines(cluster.options);
         else if (event === "upgrade") await writeStored(cluster.backend, `${machinePrefix}n2`, undefined);
         else await cluster.join(event).then(() => history.push(event), ignore(/^Error: 409/));
         const machines = await cluster.machines();
@@ -105,7 +106,7 @@ test("a worker at the address of a former control-plane node may be that machine
   assert.deepEqual(held, { n1: "control-plane", n2: "control-plane", renamed: undefined, other: "worker" });
 });
 
-test("a start records the first node, which has no other trace after a recovery, and then writes nothing", async () => {
+test("the migration records the first node, which has no other trace after a recovery, and then writes nothing", async () => {
   const { options, members, backend } = await setUp();
   await backfillMachines(options);
   const revision = await backend.readRevision();
@@ -126,7 +127,7 @@ async function setUp() {
   const { call, state, members, backend, options } = cluster;
   state.nodes = [];
   const replica = { backend, status: async () => ({ members }) } as unknown as RotationOptions["replica"];
-  const status = { nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.4.0" } };
+  const status = { nodeInfo: { kubeletVersion: "v1.36.0+trivet.0.5.0" } };
   const client = { list: async () => ({ items: state.nodes.map((metadata) => ({ metadata, status })) }) };
   return {
     ...cluster,

@@ -1,6 +1,6 @@
 /** Completes the records of machines from their traces, which a recovery, a removal or an administrator may erase. */
 import * as v from "valibot";
-import { listMachines, recordMachines } from "#cluster/pki/machine-records.ts";
+import { listMachines } from "#cluster/pki/machine-records.ts";
 import type { Machine, Traces } from "#cluster/pki/machines.ts";
 import { credentialSchema } from "#cluster/pki/node-credentials.ts";
 import { readReports } from "#cluster/rotation/records.ts";
@@ -18,15 +18,15 @@ export interface NodeTraces {
   runsTrivet: boolean;
 }
 
-interface TraceSources {
+export interface TraceSources {
   backend: Backend;
   membership: { members(): Promise<{ name: string; address: string; witness?: boolean }[]> };
   nodes: { list(): Promise<NodeTraces[]> };
 }
 
 /**
- * Changes nothing. A claimed name may be all that is left of a node that joined before capability 3. It may also
- * belong to a join in progress, so only removals use `withClaims`.
+ * Changes nothing. A claimed name may be all that is left of a machine. It may also belong to a join in progress,
+ * so only removals use `withClaims`.
  */
 export function surveyMachines(
   { backend, membership, nodes }: TraceSources,
@@ -51,14 +51,6 @@ export function surveyMachines(
       }),
     );
   });
-}
-
-/** Each control-plane node runs this when it starts. Upstream kubelets and hollow nodes are recorded when they are removed. */
-export async function backfillMachines(sources: TraceSources): Promise<void> {
-  const trivetNodes = (await sources.nodes.list()).filter(({ runsTrivet }) => runsTrivet);
-  const machines = await surveyMachines({ ...sources, nodes: { list: async () => trivetNodes } });
-  for (const [name, entries] of Map.groupBy(machines, (each) => each.name))
-    await recordMachines(sources.backend, name, entries);
 }
 
 /** Absence from the Raft configuration proves nothing, and neither does a missing label. */

@@ -21,7 +21,6 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
     nowMs: 1000,
     members,
     failAdd: false,
-    mayRollBack: false,
     hasQuorum: true,
     voters: 3,
     taints: [] as NodeTaint[],
@@ -37,7 +36,6 @@ export async function createTestCluster(settings = defaultSettings): Promise<Clu
     authorities,
     settings,
     version: "1",
-    mayRollBack: () => state.mayRollBack,
     nowMs: () => state.nowMs,
     status: () => Promise.resolve({ ready: true }),
     nodes: {
@@ -133,7 +131,6 @@ interface Cluster {
   state: {
     nowMs: number;
     failAdd: boolean;
-    mayRollBack: boolean;
     hasQuorum: boolean;
     voters: number;
     taints: NodeTaint[];

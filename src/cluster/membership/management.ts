@@ -115,7 +115,7 @@ function noSuchRoute({ method, path }: HttpRequest): StatusError {
 async function serveSharedTokens(options: ManagementOptions, request: HttpRequest): Promise<object> {
   if (request.method === "POST")
     await changeSharedTokens(options.backend, parseBody(sharedTokenChangeSchema, request), (key) =>
-      sealProofKey(options, key),
+      sealProofKey(options.authorities, key),
     );
   return { tokens: await listSharedTokens(options.backend) };
 }

@@ -36,7 +36,7 @@ for (const role of ["control-plane", "witness", "worker"])
     }
   });
 
-test("a witness of an earlier release can be removed after a recovery has dropped it", async () => {
+test("a witness without a record can be removed after a recovery has dropped it", async () => {
   const { call, backend } = await createTestCluster();
   await writeReport(backend, "old", { position: initialPosition });
   assert.deepEqual(await call("DELETE", "nodes/old", undefined, admin), {

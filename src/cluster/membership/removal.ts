@@ -14,7 +14,7 @@ import type { AdmissionOptions } from "./admission.ts";
 import { surveyMachines } from "./machine-traces.ts";
 import { releaseName } from "./name-claims.ts";
 
-/** Exists from the first step of a node's removal to the last. A node of capability 4 reads the role from it. */
+/** Exists from the first step of a node's removal to the last. */
 const pendingPrefix = "/trivet/pending-removals/";
 
 /**
@@ -43,7 +43,7 @@ export async function removeNode(
     throw noSuchNodeError(name, machine !== undefined);
   const { role = "control-plane", held } = machine ?? {};
   await recordMachines(backend, name, machines);
-  await writeStored(backend, pendingPrefix + name, { role });
+  await writeStored(backend, pendingPrefix + name, {});
   // The revocation disconnects the member, so the quorum must no longer depend on it.
   if (member !== undefined) await membership.remove(member.id);
   // Revoke before deleting the Node, or a running worker would register again.

@@ -24,7 +24,7 @@ export async function createTokenProof(
   const stored = await (isChosen
     ? findChosenToken(options, tokenId)
     : findSharedToken(options.backend, tokenId));
-  const proofKey = openProofKey(options, stored.proofKey);
+  const proofKey = openProofKey(options.authorities, stored.proofKey);
   if (proofKey === undefined) throw unknownSharedTokenError();
   const authorityCertificate = options.authorities.cluster.certificate;
   return { authorityCertificate, proof: computeProof(proofKey, nonce, authorityCertificate) };

@@ -129,15 +129,12 @@ test("a key rotation revokes all join tokens, and an old token file cannot bring
   await machine("n2", { token: next })();
 });
 
-test("a proof key is stored in plaintext only while an earlier release may have to read it", async (t) => {
-  for (const mayRollBack of [false, true]) {
-    const { machine, tokens, backend, state } = await startServer(t);
-    state.mayRollBack = mayRollBack;
-    await tokens({ set });
-    const { kvs } = await backend.range({ key: "\0", end: "\0" });
-    assert.equal(Buffer.concat(kvs.map(({ value }) => value)).includes(token.proofKey), mayRollBack);
-    await machine("n2")();
-  }
+test("a proof key is not stored in plaintext", async (t) => {
+  const { machine, tokens, backend } = await startServer(t);
+  await tokens({ set });
+  const { kvs } = await backend.range({ key: "\0", end: "\0" });
+  assert.ok(!Buffer.concat(kvs.map(({ value }) => value)).includes(token.proofKey));
+  await machine("n2")();
 });
 
 test("a worker token admits only workers, which receive no datastore credentials", async (t) => {

@@ -51,7 +51,7 @@ export const proofResponseSchema = v.object({
 });
 export type ProofResponse = v.InferOutput<typeof proofResponseSchema>;
 
-const key = "/trivet/shared-tokens";
+export const sharedTokensKey = "/trivet/shared-tokens";
 /** The IDs of the tokens that key rotations have revoked. The nodes' token files still contain these tokens. */
 const retiredKey = "/trivet/retired-shared-tokens";
 const retiredSchema = v.array(v.string());
@@ -81,7 +81,7 @@ export async function findSharedToken(
   backend: Backend,
   id: string,
 ): Promise<StoredToken & { role: SharedTokenRole }> {
-  const tokens = await readStored(backend, key, storedTokensSchema);
+  const tokens = await readStored(backend, sharedTokensKey, storedTokensSchema);
   if (tokens === undefined)
     throw new StatusError("ServiceUnavailable", "the cluster has no pre-shared token yet (token-file)");
   const found = withRoles(tokens).find((each) => each.id === id);
@@ -97,10 +97,12 @@ export function unknownSharedTokenError(): StatusError {
 }
 
 export async function listSharedTokens(backend: Backend): Promise<{ role: SharedTokenRole; id: string }[]> {
-  return withRoles((await readStored(backend, key, storedTokensSchema)) ?? {}).map(({ role, id }) => ({
-    role,
-    id,
-  }));
+  return withRoles((await readStored(backend, sharedTokensKey, storedTokensSchema)) ?? {}).map(
+    ({ role, id }) => ({
+      role,
+      id,
+    }),
+  );
 }
 
 export async function changeSharedTokens(
@@ -119,7 +121,7 @@ export async function changeSharedTokens(
       "Forbidden",
       `a key rotation has revoked the ${revived.role} token ${revived.id}: write a new one to its file with "trivet token generate"`,
     );
-  await updateStored(backend, key, storedTokensSchema, (current) => ({
+  await updateStored(backend, sharedTokensKey, storedTokensSchema, (current) => ({
     ...Object.fromEntries(Object.entries(current ?? {}).filter(([, { id }]) => !revoke.includes(id))),
     ...Object.fromEntries(
       withRoles(set ?? {}).map(({ role, ...token }) => [
@@ -132,7 +134,7 @@ export async function changeSharedTokens(
 
 /** Revokes all tokens for good. A malformed record is replaced, so that it cannot block a key rotation. */
 export async function retireSharedTokens(backend: Backend): Promise<void> {
-  const [stored] = (await backend.range({ key })).kvs;
+  const [stored] = (await backend.range({ key: sharedTokensKey })).kvs;
   if (stored === undefined) return;
   const [retired] = (await backend.range({ key: retiredKey })).kvs;
   const ids = [
@@ -143,7 +145,7 @@ export async function retireSharedTokens(backend: Backend): Promise<void> {
     compare: [],
     success: [
       { type: "put", key: retiredKey, value: encode(ids) },
-      { type: "put", key, value: encode({}) },
+      { type: "put", key: sharedTokensKey, value: encode({}) },
     ],
     failure: [],
   });

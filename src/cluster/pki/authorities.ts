@@ -9,7 +9,7 @@ import { earliestTimeMs } from "#cluster/state/clock-problems.ts";
 import { isSameKey } from "#lib/tls/same-key.ts";
 import { createAuthority, crossSign } from "./certificates.ts";
 
-export const keyAndCertificateSchema = v.object({ key: v.string(), certificate: v.string() });
+const keyAndCertificateSchema = v.object({ key: v.string(), certificate: v.string() });
 
 const predecessorSchema = v.object({
   /** The certificates of this generation's CAs. */

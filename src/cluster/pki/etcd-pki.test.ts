@@ -3,17 +3,15 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { createAuthorities } from "./authorities.ts";
 import { ensureEtcdPki } from "./etcd-pki.ts";
 
 test("a restart replaces no file, because each flush blocks the main thread", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "trivet-etcd-pki-"));
   t.after(() => rmSync(directory, { recursive: true }));
-  const backend = new MemoryBackend();
   const authorities = await createAuthorities();
   const start = async () => {
-    await ensureEtcdPki({ backend, directory, hosts: ["127.0.0.1"] }, authorities, Date.now());
+    await ensureEtcdPki({ directory, hosts: ["127.0.0.1"] }, authorities, Date.now());
     return readdirSync(directory).map((name) => [name, statSync(join(directory, name)).ino]);
   };
   const first = await start();

@@ -5,30 +5,22 @@
  * its own CA certificate.
  */
 import { join } from "node:path";
-import { readStored } from "#cluster/state/stored-json.ts";
-import type { Backend } from "#lib/backend/backend.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
-import { generationOf, keyAndCertificateSchema } from "./authorities.ts";
 import type { Authorities } from "./authorities.ts";
 import { createAuthority, daysLeft } from "./certificates.ts";
 import { deriveKey, matchesKey } from "./derived-key.ts";
 import { ensureLeaf, leafDays } from "./pki.ts";
 import type { CertificateRequest, KeyAndCertificate } from "./signing.ts";
 
-/** Nodes before capability 4 store a CA here, with its key in plaintext. It stays in use until the first key rotation. */
-const storedAuthorityKey = "/trivet/etcd-authority";
 const authorityDays = 3650;
 
 export interface EtcdPki {
   /** The CA certificate (PEM) used to verify clients. */
   authorityCertificate: string;
   server: KeyAndCertificate;
-  /** True if the CA key is in the datastore. */
-  isKeyStored: boolean;
 }
 
 export interface EtcdPkiOptions {
-  backend: Backend;
   directory: string;
   /** The names and addresses that clients use to reach this node. */
   hosts: string[];
@@ -39,31 +31,19 @@ export interface EtcdPkiOptions {
  * etcdctl.
  */
 export async function ensureEtcdPki(
-  { backend, directory, hosts }: EtcdPkiOptions,
+  { directory, hosts }: EtcdPkiOptions,
   authorities: Authorities,
   nowMs: number,
 ): Promise<EtcdPki> {
   const authorityPath = join(directory, "ca.crt");
   const written = readIfExists(authorityPath) ?? "";
-  const stored =
-    generationOf(authorities) === 1
-      ? await readStored(backend, storedAuthorityKey, keyAndCertificateSchema)
-      : undefined;
-  const authority = stored ?? (await deriveAuthority(authorities, written, nowMs));
+  const authority = await deriveAuthority(authorities, written, nowMs);
   const leaf = (name: string, commonName: string, names: string[], usages: CertificateRequest["usages"]) =>
     ensureLeaf(join(directory, name), authority, { commonName, hosts: names, usages }, nowMs);
   const server = await leaf("server", "trivet-etcd", hosts, ["server", "client"]);
   await leaf("client", "trivet-etcd-client", [], ["client"]);
   if (written !== authority.certificate) writeFileAtomicSync(authorityPath, authority.certificate);
-  return { authorityCertificate: authority.certificate, server, isKeyStored: stored !== undefined };
-}
-
-export async function deleteStoredEtcdAuthority(backend: Backend): Promise<void> {
-  await backend.transact({
-    compare: [],
-    success: [{ type: "delete", key: storedAuthorityKey }],
-    failure: [],
-  });
+  return { authorityCertificate: authority.certificate, server };
 }
 
 async function deriveAuthority(

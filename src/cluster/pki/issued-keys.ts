@@ -1,7 +1,6 @@
 /**
  * Stores the keys of a worker or witness, whose certificate a control-plane node issues. From the first change on,
- * `pki/issued.json` holds them, so that they change atomically. The PEM files are then copies, for other programs and for
- * earlier releases.
+ * `pki/issued.json` holds them, so that they change atomically. The PEM files are then copies, for other programs.
  */
 import * as v from "valibot";
 import { tryParseJson } from "#lib/base/validate.ts";

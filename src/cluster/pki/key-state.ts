@@ -1,6 +1,6 @@
 /**
  * Stores the cluster's keys on a control-plane node. From the first rotation on, `pki/keys.json` holds them, so that they
- * change atomically. The PEM files are then copies, for other programs and for earlier releases.
+ * change atomically. The PEM files are then copies, for other programs.
  */
 import { statSync } from "node:fs";
 import { tryParseJson } from "#lib/base/validate.ts";

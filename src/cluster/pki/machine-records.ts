@@ -1,5 +1,6 @@
 /** Reads and writes the records of the machines that have had each node name (`machines.ts`). */
 import * as v from "valibot";
+import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { listStored, readStored, updateStored } from "#cluster/state/stored-json.ts";
 import { credentialPrefix } from "#datastore/replica/peers/revocations.ts";
 import type { Backend } from "#lib/backend/backend.ts";
@@ -38,6 +39,15 @@ export async function recordMachines(
   const stored = (await readStored(backend, machinePrefix + name, machineRecordSchema)) ?? [];
   if (!equalJson(stored, merge(stored)))
     await updateStored(backend, machinePrefix + name, machineRecordSchema, merge);
+}
+
+/** Records a control-plane node that has not joined, because it created or restored the cluster. */
+export function recordOwnMachine(
+  backend: Backend,
+  { name, epoch = 0, address }: Pick<NodeIdentity, "name" | "epoch" | "address">,
+  joinedMs: number,
+): Promise<void> {
+  return recordMachines(backend, name, [{ epoch, role: "control-plane", address, joinedMs }]);
 }
 
 /** `machines` were listed before the rotation started. Only an immediate rotation locks out a holder of the CA keys. */

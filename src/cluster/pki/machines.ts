@@ -9,8 +9,8 @@ import type { NodeRole } from "#cluster/state/token.ts";
 import { epochOf, isRemoval } from "#datastore/replica/peers/revocations.ts";
 
 /**
- * One record for each node name, which is never deleted. It is separate from the name's credential, because a node
- * of capability 4 replaces that whole, and because the mere existence of a credential revokes certificates.
+ * One record for each node name, which is never deleted. It is separate from the name's credential, because the
+ * mere existence of a credential revokes certificates.
  */
 export const machinePrefix = "/trivet/machines/";
 
@@ -51,7 +51,7 @@ export interface Traces {
   hasNode?: boolean;
 }
 
-/** Adds the machines that the record lacks: the first node, and those that were admitted or removed before capability 5. */
+/** Adds the machines that the record lacks: upstream kubelets, and those of a backup that has not been migrated. */
 export function completeRecord(
   stored: readonly MachineEntry[],
   credential: unknown,
@@ -120,7 +120,7 @@ export function mayHoldAuthorities(held: NodeRole | undefined): boolean {
   return (held ?? "control-plane") === "control-plane";
 }
 
-/** Joins store the role since capability 4. Only a control-plane node has a member group. */
+/** A join stores the role. Only a control-plane node has a member group. */
 function roleIn(credential: unknown): NodeRole | undefined {
   if (v.is(v.object({ role: nodeRoleSchema }), credential)) return credential.role;
   return v.is(v.object({ memberGroup: v.string() }), credential) ? "control-plane" : undefined;

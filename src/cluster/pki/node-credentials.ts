@@ -1,7 +1,7 @@
 /**
  * Records which certificate may use a node name. A join binds the name to the joining host, and a removal clears the
  * binding. A name without a record accepts every certificate that the CA issued for it. The first node and upstream
- * kubelets have no record. Nor has a node that joined before capability 3, until it checks in as a worker or witness.
+ * kubelets have no record. A worker or witness without a record gets one when it checks in.
  */
 import { hash, X509Certificate } from "node:crypto";
 import type { KeyObject } from "node:crypto";

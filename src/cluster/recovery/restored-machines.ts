@@ -1,6 +1,6 @@
 /** Carries the records of machines across a restore, which would otherwise forget what happened after the backup. */
 import * as v from "valibot";
-import { recordMachines } from "#cluster/pki/machine-records.ts";
+import { recordOwnMachine } from "#cluster/pki/machine-records.ts";
 import { completeRecord, machinePrefix, machineRecordSchema, withEntry } from "#cluster/pki/machines.ts";
 import type { MachineEntry } from "#cluster/pki/machines.ts";
 import { credentialPrefix, reclaimNodeName } from "#cluster/pki/node-credentials.ts";
@@ -83,8 +83,7 @@ export async function storeStagedMachineRecords(
 ): Promise<void> {
   for (const [name, entries] of readStagedMachineRecords(dataDir) ?? [])
     await writeStored(backend, machinePrefix + name, entries);
-  const { name, epoch = 0, address } = self;
-  await recordMachines(backend, name, [{ epoch, role: "control-plane", address, joinedMs: nowMs }]);
+  await recordOwnMachine(backend, self, nowMs);
   await reclaimNodeName(backend, self, self.certificate, nowMs);
   removeDurably(restoredMachinesPath(dataDir));
 }

@@ -21,6 +21,7 @@ const keptPrefixes = [
   "/trivet/address-claims",
   "/trivet/api-names",
   "/trivet/encryption/keyring",
+  "/trivet/migrations",
   "/trivet/node-taints/",
   "/trivet/retired-shared-tokens",
   // This record is empty by then. Without it, a machine with a revoked token is told to keep trying.

@@ -16,7 +16,6 @@ import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import type { NodeBackups } from "#ops/backup/on-demand.ts";
 import type { AddressWatcher } from "#ops/setup/address-watcher.ts";
 import type { NodeMigrations } from "../data-migrations/migrate-node.ts";
-import type { NodeEtcdApi } from "./etcd-api.ts";
 
 export interface NodeContext {
   dataDir: string;
@@ -55,7 +54,6 @@ export interface ClusterServices {
   migrations: { isFinished: boolean; finish(): Promise<void> };
   /** Undefined with an external datastore. */
   backups: NodeBackups | undefined;
-  etcdApi: NodeEtcdApi;
 }
 
 /** The API port opens first, so that `trivet status` works without a quorum. Its routes depend on the current phase. */

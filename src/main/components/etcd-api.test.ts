@@ -9,15 +9,13 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import type { TLSSocket } from "node:tls";
 import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
-import { createAuthority, daysLeft } from "#cluster/pki/certificates.ts";
+import { daysLeft } from "#cluster/pki/certificates.ts";
 import { CurrentPki } from "#cluster/pki/current-pki.ts";
-import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import type { Phase } from "#cluster/pki/phases.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { defaultSettings } from "#cluster/state/defaults.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { writeStored } from "#cluster/state/stored-json.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
@@ -73,34 +71,26 @@ async function startNode(t: TestContext, backend = new MemoryBackend()) {
         .on("error", reject)
         .on("close", reject);
     });
-  return { api, options, time, files, enter, open };
+  return { options, time, files, enter, open };
 }
 
 test("all nodes accept the same clients, and the datastore holds no key", async (t) => {
   const backend = new MemoryBackend();
   const [n1, n2] = [await startNode(t, backend), await startNode(t, backend)];
   await n2.open(n1.files());
-  assert.deepEqual([(await backend.range(allKeys)).kvs, n1.api.warnings()], [[], []]);
+  assert.deepEqual((await backend.range(allKeys)).kvs, []);
 });
 
-for (const isUpgraded of [false, true])
-  test(`the CA of ${isUpgraded ? "an earlier release" : "a new cluster"} works until it is retired`, async (t) => {
-    const backend = new MemoryBackend();
-    const stored = await createAuthority("trivet-etcd-ca", 3650);
-    if (isUpgraded) await writeStored(backend, "/trivet/etcd-authority", stored);
-    const { api, files, enter, open } = await startNode(t, backend);
-    const old = files();
-    assert.equal(old.ca === stored.certificate, isUpgraded);
-    assert.equal(api.warnings().length > 0, isUpgraded);
-    await enter("sign");
-    const session = await open(old);
-    await enter("retire");
-    await until(() => session.destroyed, "the connection to close");
-    await assert.rejects(open({ ...old, ca: files().ca }));
-    await open();
-    await deleteStoredEtcdAuthority(backend);
-    assert.deepEqual([(await backend.range(allKeys)).kvs, api.warnings()], [[], []]);
-  });
+test("the CA works until it is retired", async (t) => {
+  const { files, enter, open } = await startNode(t);
+  const old = files();
+  await enter("sign");
+  const session = await open(old);
+  await enter("retire");
+  await until(() => session.destroyed, "the connection to close");
+  await assert.rejects(open({ ...old, ca: files().ca }));
+  await open();
+});
 
 test("a snapshot that is requested as the CA is retired does not contain the new keys", async (t) => {
   const { options, open } = await startNode(t);

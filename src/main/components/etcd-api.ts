@@ -38,25 +38,18 @@ export function etcdEndpoint(identity: NodeIdentity): string | undefined {
   return etcdApiPort === undefined ? undefined : `https://${joinHostPort(identity.address, etcdApiPort)}`;
 }
 
-export interface NodeEtcdApi extends Component {
-  warnings(): string[];
-}
-
 /** The certificates of a listener, and the generation of the cluster's keys that they belong to. */
 type ServedPki = EtcdPki & { generation: number };
 
-const storedKeyWarning =
-  'an earlier release stored the CA key of the etcd API in the datastore, where witnesses can read it: run "trivet rotate-keys" to replace it';
-
 /** Does nothing if the etcd API is disabled. Requires a datastore leader. */
-export async function startNodeEtcdApi(options: NodeEtcdApiOptions): Promise<NodeEtcdApi> {
-  const { dataDir, identity, replica, currentPki, clock, logger } = options;
+export async function startNodeEtcdApi(options: NodeEtcdApiOptions): Promise<Component> {
+  const { dataDir, identity, currentPki, clock, logger } = options;
   const { name, address, settings } = identity;
   const port = settings.etcdApiPort;
-  if (port === undefined) return { warnings: () => [], close: async () => undefined };
+  if (port === undefined) return { close: async () => undefined };
   const { ensureEtcdPki } = await import("#cluster/pki/etcd-pki.ts");
   const hosts = [name, "localhost", "127.0.0.1", ...(address === "127.0.0.1" ? [] : [address])];
-  const pkiOptions = { backend: replica.backend, directory: join(dataDir, "etcd"), hosts };
+  const pkiOptions = { directory: join(dataDir, "etcd"), hosts };
   const mutex = new KeyedMutex();
   let serving: { pki: ServedPki; listener: Component } | undefined;
   const isOutdated = () => serving?.pki.generation !== generationOf(currentPki.pki.trust.settled);
@@ -84,7 +77,6 @@ export async function startNodeEtcdApi(options: NodeEtcdApiOptions): Promise<Nod
   await retryOnFullDisk("start the etcd API", options, renew);
   const schedule = scheduleRenewal({ clock, logger, renew });
   return {
-    warnings: () => (serving?.pki.isKeyStored ? [storedKeyWarning] : []),
     async close() {
       unsubscribe();
       await schedule.close();

@@ -3,14 +3,11 @@
  * changes, certificate renewal and failover tests (`trivet drill`). Most are delegated to `replica`, this node's member
  * of the Raft datastore.
  */
-import { existsSync } from "node:fs";
 import type { AddonHost } from "#addons/manager/host.ts";
-import { backfillMachines } from "#cluster/membership/machine-traces.ts";
 import type { ManagementOptions } from "#cluster/membership/management.ts";
 import { createNodeDirectory } from "#cluster/membership/node-directory.ts";
 import { expiryWarnings } from "#cluster/pki/certificates.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
-import { nodePaths } from "#cluster/state/paths.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { withTimeout } from "#lib/async/wait.ts";
@@ -45,7 +42,6 @@ export function managementOptions(
     nodes,
     settings: identity.settings,
     version,
-    mayRollBack: () => existsSync(nodePaths(node.dataDir).previousRelease),
     nowMs: () => systemClock.nowMs(),
     membership: {
       members: async () => (await replica.status()).members,
@@ -74,7 +70,7 @@ export function managementOptions(
       // Without a quorum, reading the Node would only delay the response.
       const ownNode = datastore.ready ? await readOwnNode() : undefined;
       const current = phase();
-      const { addons, backups, etcdApi } = current.services ?? {};
+      const { addons, backups } = current.services ?? {};
       const hasStarted = current.name === "running";
       const apiAddress = hasStarted ? current.apiAddress : undefined;
       const warnings = [
@@ -82,7 +78,6 @@ export function managementOptions(
         ...expiryWarnings(expiringAuthorities(certificates.pki), systemClock.nowMs()),
         ...(hasStarted ? current.rotation.warnings() : []),
         ...(await apiWarnings()),
-        ...(etcdApi?.warnings() ?? []),
         ...(addons?.warnings() ?? []),
       ];
       return {
@@ -95,20 +90,6 @@ export function managementOptions(
       };
     },
   };
-}
-
-/** Does not wait. If it fails, commands still find the same traces, and the next start tries again. */
-export function recordKnownMachines(
-  { identity, replica, logger }: ControlPlaneContext,
-  client: ApiClient,
-): void {
-  backfillMachines({
-    backend: replica.backend,
-    membership: { members: async () => (await replica.status()).members },
-    nodes: createNodeDirectory(() => client, replica, identity.ports.api),
-  }).catch((error: unknown) =>
-    logger.warn("failed to record the cluster's machines", { error: String(error) }),
-  );
 }
 
 function addonNames(host: AddonHost | undefined): { enabled: string[]; disabled: string[] } {

@@ -1,6 +1,5 @@
 /** Lists what a key rotation replaces besides the CAs and the ServiceAccount key. Only a rotation loads this file. */
 import { replaceDataKey, rewriteSecrets } from "#apiserver/encryption/rotation.ts";
-import { deleteStoredEtcdAuthority } from "#cluster/pki/etcd-pki.ts";
 import { deleteBootstrapTokens, retireJoinTokens } from "#cluster/membership/retired-tokens.ts";
 import { podCertificateSecrets } from "#addons/pod-certificates/key-rotation.ts";
 import { replaceRegistryPasswords } from "#addons/registry/records.ts";
@@ -30,7 +29,6 @@ export function clusterSecrets(
     // This step is first, because later steps write Secrets.
     { name: "encryption key", replace: () => replaceDataKey(api.encryption) },
     { name: "encryption of stored Secrets", replace: () => rewriteSecrets(api.encryption) },
-    { name: "etcd API CA", replace: () => deleteStoredEtcdAuthority(node.replica.backend) },
     { name: "join tokens", replace: () => retireJoinTokens(node.replica.backend) },
     { name: "bootstrap tokens", replace: () => deleteBootstrapTokens(services.client) },
     { name: "registry passwords", replace: () => replaceRegistryPasswords(services.client) },

@@ -2,6 +2,7 @@
  * Lists the migrations of the cluster's datastore. Only append: the position is the number that the datastore records.
  * Several control-plane nodes may run a migration at the same time.
  */
+import { createNodeDirectory } from "#cluster/membership/node-directory.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { DataMigration } from "#lib/async/data-migrations.ts";
 import type { Backend } from "#lib/backend/backend.ts";
@@ -33,5 +34,30 @@ export const clusterMigrations: readonly DataMigration<ClusterMigrationContext, 
     name: "take the permission to write Endpoints from the edit role",
     stage: "final",
     run: async ({ client }) => (await import("./edit-role.ts")).denyEndpointsToEditors(client),
+  },
+  {
+    name: "seal the proof keys of join tokens",
+    stage: "start",
+    run: async ({ replica, currentPki }) =>
+      (await import("#cluster/membership/proof-keys-migration.ts")).sealProofKeys(
+        replica.backend,
+        currentPki.pki.trust.settled,
+      ),
+  },
+  {
+    name: "delete the stored CA of the etcd API",
+    stage: "final",
+    run: async ({ replica }) =>
+      (await import("#cluster/pki/etcd-authority-migration.ts")).deleteStoredEtcdAuthority(replica.backend),
+  },
+  {
+    name: "record the cluster's machines",
+    stage: "final",
+    run: async ({ replica, client, identity }) =>
+      (await import("#cluster/membership/machines-migration.ts")).backfillMachines({
+        backend: replica.backend,
+        membership: { members: async () => (await replica.status()).members },
+        nodes: createNodeDirectory(() => client, replica, identity.ports.api),
+      }),
   },
 ];

@@ -4,6 +4,7 @@
  * certificate renewal, and the API server's virtual IP ("API address").
  */
 import { existsSync } from "node:fs";
+import { recordOwnMachine } from "#cluster/pki/machine-records.ts";
 import { readRestoreMark, restoredMachinesPath, revocationMarkPath } from "#cluster/recovery/restore-mark.ts";
 import { startedNode, startKeyRotation } from "../components/key-rotation.ts";
 import { writeKubeconfig } from "#cluster/api-access/kubeconfig.ts";
@@ -37,7 +38,6 @@ import { startNodeEtcdApi } from "../components/etcd-api.ts";
 import { startFolders } from "../components/folders.ts";
 import { maintainKubeconfigs } from "../components/kubeconfigs.ts";
 import { resignLeadership, startLocalNode } from "../components/local-node.ts";
-import { recordKnownMachines } from "../components/management.ts";
 import { createComponentClient } from "../components/metrics.ts";
 import { applyNewClusterDefaults } from "../components/new-cluster.ts";
 import { startReboots } from "../components/reboots.ts";
@@ -89,7 +89,9 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
     "certificate renewal",
     scheduleRenewal({ clock: systemClock, logger, renew, onFailure }),
   );
-  recordKnownMachines(node, services.client);
+  // A join or a restore records every other machine.
+  if (identity.state === "creating" && identity.grant === undefined)
+    await recordOwnMachine(node.replica.backend, identity, systemClock.nowMs());
   rotation.started(startedNode(node, api, services));
   const apiAddress = apiOnly ? undefined : startApiAddress(node, api, renew);
   const renewCertificates = () => {
@@ -181,16 +183,13 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const backups = identity.settings.datastore
     ? undefined
     : lifecycle.add("scheduled backups", startBackups(api.server, backupOptions));
-  const etcdApi = lifecycle.add(
-    "etcd API",
-    await startNodeEtcdApi({ ...node, secrets: api.secrets, clock: systemClock }),
-  );
+  lifecycle.add("etcd API", await startNodeEtcdApi({ ...node, secrets: api.secrets, clock: systemClock }));
   // Earlier in startup, only administrators can read the status. This route lets RBAC grant it to dashboard users.
   api.server.addRoute({ ...api.statusRoute, access: "rbac" });
   const addons = lifecycle.add("add-ons", await startAddons(node, api, client));
   // Close the port before stopping the add-ons, or their resources would briefly return NotFound.
   lifecycle.add("API port", { close: api.drain });
-  return { client, addons, migrations, backups, etcdApi };
+  return { client, addons, migrations, backups };
 }
 
 function startApiAddress(node: ControlPlaneContext, api: NodeApi, renew: Renew): { notes(): string[] } {

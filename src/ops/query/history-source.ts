@@ -22,9 +22,7 @@ import { withNamedBackup } from "#ops/backup/catalog.ts";
 export async function currentJournal(dataDir: string, afterRevision?: number): Promise<Journal | undefined> {
   await callManagement(dataDir, "POST", "undo-history").catch((error: unknown) => {
     if (!isUnknownRoute(error)) throw error;
-    throw new Error(
-      'the node is still starting, or runs a release without undo history: see "trivet status"',
-    );
+    throw new Error('the node is still starting: see "trivet status"');
   });
   return readNodeJournal(dataDir, afterRevision);
 }

@@ -121,7 +121,7 @@ export class PeerConnection {
         );
         return;
       }
-      const formats = hello.formats ?? { min: 1, max: 1 };
+      const { formats } = hello;
       if (commonFormat(formats, this.#formats) === undefined) {
         this.close(
           `the peer supports datastore formats ${describeFormats(formats)}, but this node supports ${describeFormats(this.#formats)}: ` +

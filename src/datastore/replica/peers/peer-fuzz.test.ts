@@ -146,6 +146,7 @@ const frames: Record<Frame["type"], Frame[]> = {
         revision: 1,
         committedIndex: 1,
         failuresToQuorumLoss: 0,
+        format: 5,
         cluster,
         members: [{ id, role: "voter", online: true, lagEntries: 0 }],
       }),
@@ -236,7 +237,7 @@ test("a truncated or mutated hello is decoded or rejected as malformed", async (
     fc.property(anything, (bytes) => {
       try {
         const { id: from, formats, successor: next } = readHello(bytes);
-        assert.ok(from > 0 && (formats === undefined || formats.max >= 0));
+        assert.ok(from > 0 && formats.max >= 0);
         assert.ok(next === undefined || next.members.every(({ address }) => address.length > 0));
       } catch (error) {
         assert.ok(error instanceof MalformedError, String((error as Error).stack));

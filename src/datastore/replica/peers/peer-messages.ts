@@ -64,15 +64,15 @@ const helloSchema = v.object({
   channel: v.picklist(["raft", "bulk"]),
   /** See `lib/base/capability.ts`. Absent before capability 6. */
   capability: v.exactOptional(count),
-  /** The formats that the sender supports. If absent, only format 1. */
-  formats: v.exactOptional(formatRange),
+  /** The formats that the sender supports. */
+  formats: formatRange,
   /** The host:port that the sender currently listens on, which may differ from its member record. */
   address: v.exactOptional(nonEmpty),
   /** The new addresses of members that have moved. The sender may be the only node that knows them. */
   moved: v.exactOptional(v.array(movedMemberSchema)),
   /** Set in the response to a member of a superseded cluster. */
   successor: v.exactOptional(successionSchema),
-  /** Random for each start, to distinguish a clone from its original. Nodes before capability 3 do not send it. */
+  /** Random for each start, to distinguish a clone from its original. A command does not send it. */
   instance: v.exactOptional(nonEmpty),
   /** Rejects the receiver, because another instance of the same member runs at this host:port. */
   duplicateOf: v.exactOptional(nonEmpty),
@@ -106,8 +106,8 @@ const reportSchema = v.object({
   members: v.array(reportedMember),
   cluster,
   failuresToQuorumLoss: integer,
-  /** The cluster's format. A leader of capability 1 does not send it. */
-  format: v.exactOptional(count),
+  /** The cluster's format. */
+  format: count,
 });
 export type LeaderReport = v.InferOutput<typeof reportSchema>;
 
@@ -196,7 +196,6 @@ const leaseCallSchema = v.variant("call", [
 export const readReport = reader(reportSchema, "leader report");
 export const readLogEnd = reader(logEndSchema, "log end");
 export const readHealth = reader(memberHealthSchema, "health report");
-/** Nodes before capability 4 respond to a probe with an empty body, and ignore the body of a response. */
 export const readProbeResponse = reader(v.object({ flushMs: count }), "probe response");
 export const readLeaseCall = reader<LeaseCall>(leaseCallSchema, "lease call");
 export const readBackupRequest = reader(backupRequestSchema, "backup request");
