@@ -96,7 +96,7 @@ export async function openExternalDatastore(
     updateMember: async () => undefined,
     transferLeadership: () => backend.resign(),
     setVoters: unsupported("cannot set the number of voters"),
-    standForApi: (durationMs) => backend.standForApi(durationMs),
+    offerToHoldVirtualIp: (durationMs) => backend.offerToHoldVirtualIp(durationMs),
     members: async () => (await status()).members,
     status,
     metrics: async () => "",

@@ -73,11 +73,15 @@ describe("nodes that share an etcd", { skip: skipWithoutEtcd }, () => {
         const { members } = await two.status();
         return members.flatMap(({ name, standsForApi }) => (standsForApi ? name : [])).join() === names;
       }, `the candidates ${names}`);
-    await two.standForApi(600_000);
-    await waitForCandidates("one,two", () => one.standForApi(1000));
+    await two.offerToHoldVirtualIp(600_000);
+    await waitForCandidates("one,two", () => one.offerToHoldVirtualIp(1000));
     await waitForCandidates("two");
-    await waitForCandidates("one,two", () => one.standForApi(1000));
-    await Promise.all([one.standForApi(0), two.standForApi(600_000), two.standForApi(0)]);
+    await waitForCandidates("one,two", () => one.offerToHoldVirtualIp(1000));
+    await Promise.all([
+      one.offerToHoldVirtualIp(0),
+      two.offerToHoldVirtualIp(600_000),
+      two.offerToHoldVirtualIp(0),
+    ]);
     await waitForCandidates("");
   });
 

@@ -239,7 +239,7 @@ export class EtcdBackend implements Backend {
   }
 
   /** Announces to all members that this node can hold the API server's virtual IP for `durationMs`. */
-  standForApi(durationMs: number): Promise<void> {
+  offerToHoldVirtualIp(durationMs: number): Promise<void> {
     return this.#vipCandidacy.announce(durationMs);
   }
 

@@ -51,7 +51,7 @@ export async function startReplica(options: ReplicaOptions): Promise<ReplicaHand
     updateMember: (id, change) => control<void>("updateMember", id, change),
     transferLeadership: (id) => control<void>("transferLeadership", id),
     setVoters: (voters) => control<void>("setVoters", voters),
-    standForApi: (durationMs) => control<void>("standForApi", durationMs),
+    offerToHoldVirtualIp: (durationMs) => control<void>("offerToHoldVirtualIp", durationMs),
     onStatus: (callback) => thread.onStatus(callback),
     outage: (durationMs) => control<void>("outage", durationMs),
     members: () => control<MemberRecord[]>("members"),

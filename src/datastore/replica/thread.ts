@@ -92,8 +92,8 @@ async function dispatch(replica: InterruptibleReplica, method: string, args: unk
       return node.status();
     case "members":
       return node.members();
-    case "standForApi":
-      node.membership.standForApi(args[0] as number);
+    case "offerToHoldVirtualIp":
+      node.membership.offerToHoldVirtualIp(args[0] as number);
       return undefined;
     case "metrics":
       return opened.metrics();

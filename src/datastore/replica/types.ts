@@ -76,7 +76,7 @@ export interface ReplicaMemberStatus extends MemberRecord, MemberAssessment {
   isLeader: boolean;
   /** How many entries the member is behind the leader, or -1 if unknown (for a spare, or without a leader). */
   lagEntries: number;
-  /** The member has recently offered to hold the virtual IP; see `standForApi`. */
+  /** The member has recently offered to hold the virtual IP; see `offerToHoldVirtualIp`. */
   standsForApi?: boolean;
   /** The median duration of its latest log flushes. Absent below 50 ms. */
   flushMs?: number;
@@ -258,7 +258,7 @@ export interface ReplicaHandle {
   /** Sets the desired number of voters: 3, 5 or 7. The leader then adjusts the roles one change at a time. */
   setVoters(voters: number): Promise<void>;
   /** Announces to all members that this node can hold the API's virtual IP for `durationMs`. 0 withdraws the offer. */
-  standForApi(durationMs: number): Promise<void>;
+  offerToHoldVirtualIp(durationMs: number): Promise<void>;
   members(): Promise<MemberRecord[]>;
   status(): Promise<ReplicaStatus>;
   /** Returns metrics in the Prometheus text format, or "" if the replica has stopped. Rejects like `status`. */

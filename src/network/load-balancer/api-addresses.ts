@@ -31,7 +31,7 @@ export interface ApiAddressOptions {
   replica: {
     onStatus(callback: (status: MemberStatus) => void): () => void;
     /** Announces to the other datastore members that this node can hold the virtual IP. */
-    standForApi(durationMs: number): Promise<void>;
+    offerToHoldVirtualIp(durationMs: number): Promise<void>;
   };
   /** Updates the certificate and the kubeconfig to match `api-servers.json`. */
   renew(): Promise<unknown>;
@@ -77,7 +77,7 @@ export function watchApiAddresses(options: ApiAddressOptions): Component & { not
         await obsolete?.remove();
       } else if (virtualIp === undefined) {
         const { VirtualIpController } = await import("./virtual-ip-controller.ts");
-        const offerToHold = (durationMs: number) => options.replica.standForApi(durationMs);
+        const offerToHold = (durationMs: number) => options.replica.offerToHoldVirtualIp(durationMs);
         virtualIp = new VirtualIpController({ self: identity, offerToHold, clock, logger });
       }
       updateVirtualIp();

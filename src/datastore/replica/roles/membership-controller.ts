@@ -120,7 +120,7 @@ export class MembershipController {
   }
 
   /** Offers to hold the virtual IP for `durationMs`. Each response to a leader report carries the remaining time. */
-  standForApi(durationMs: number): void {
+  offerToHoldVirtualIp(durationMs: number): void {
     this.#view.virtualIpOfferExpiryMs.set(
       this.#replica.id,
       this.#replica.ports.clock.monotonicMs() + durationMs,
