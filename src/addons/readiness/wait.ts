@@ -4,29 +4,29 @@ import { StatusError } from "#lib/base/errors.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import type { Note, Problem } from "#ops/diagnostics/problem.ts";
-import { createObstacleFinder } from "./obstacles.ts";
-import type { AddonChecks, Obstacle } from "./obstacles.ts";
+import { createBlockerFinder } from "./blockers.ts";
+import type { AddonChecks, Blocker } from "./blockers.ts";
 
 /** Long enough for a node's next attempt, in case the user has just removed the cause. */
 const gracePeriodMs = 7_000;
 
-/** Returns the obstacles that remain after the timeout, or once a fault has persisted. Reports slow steps. */
+/** Returns the blockers that remain after the timeout, or once a fault has persisted. Reports slow steps. */
 export async function waitForAddons(
   context: AddonChecks,
   dataDir: string,
   names: readonly string[],
   { timeoutMs, report }: { timeoutMs: number; report?: (line: string) => void },
-): Promise<Obstacle[]> {
+): Promise<Blocker[]> {
   const firstSeenMs = new Map<string, number>();
   const reported = new Set<string>();
-  let obstacles: Obstacle[] = [];
+  let blockers: Blocker[] = [];
   await withAdminClient(dataDir, (client) => {
-    const findObstacles = createObstacleFinder(context, client, names);
+    const findBlockers = createBlockerFinder(context, client, names);
     return waitUntil(
       async () => {
-        obstacles = await findObstacles(await listAddons(dataDir));
+        blockers = await findBlockers(await listAddons(dataDir));
         const nowMs = performance.now();
-        const lasting = obstacles.filter(
+        const lasting = blockers.filter(
           ({ cause }) => nowMs - firstSeenMs.getOrInsert(cause, nowMs) >= gracePeriodMs,
         );
         const slow = lasting.filter(({ kind }) => kind === "starting");
@@ -34,9 +34,9 @@ export async function waitForAddons(
           if (!reported.has(cause)) report?.(`${addon}: ${cause}`);
           reported.add(cause);
         }
-        // A fault ends the wait even if other nodes are slow, but only once every obstacle has had its grace period.
+        // A fault ends the wait even if other nodes are slow, but only once every blocker has had its grace period.
         return (
-          lasting.length === obstacles.length &&
+          lasting.length === blockers.length &&
           (slow.length === 0 || lasting.some(({ kind }) => kind === "fault"))
         );
       },
@@ -47,7 +47,7 @@ export async function waitForAddons(
       },
     );
   });
-  return obstacles;
+  return blockers;
 }
 
 export async function addonProblems(context: AddonChecks, dataDir: string): Promise<(Problem | Note)[]> {

@@ -190,15 +190,15 @@ async function toggleBuiltIn(
       ? await waitForAddons(context, dataDir, names, { timeoutMs: timeout * 1000, report })
       : [];
   for (const { kind, cause } of found) if (kind === "note") report(`warning: ${cause}`);
-  const obstacles = found.filter(({ kind }) => kind !== "note");
+  const blockers = found.filter(({ kind }) => kind !== "note");
   const lines = changed.map(
     ({ name }) =>
-      `${name} is ${verb}d${obstacles.some(({ addon }) => addon === name) ? ", but does not work yet" : ""}`,
+      `${name} is ${verb}d${blockers.some(({ addon }) => addon === name) ? ", but does not work yet" : ""}`,
   );
   context.print([...lines, ...nextSteps.map((each) => `  ${each}`)].join("\n"));
   const errors =
     verb === "enable"
-      ? obstacles.map(({ addon, cause }) => `${addon}: ${cause} (the cluster keeps retrying)`)
+      ? blockers.map(({ addon, cause }) => `${addon}: ${cause} (the cluster keeps retrying)`)
       : failures;
   for (const error of errors) report(error);
   if (errors.length > 0) process.exitCode = 1;

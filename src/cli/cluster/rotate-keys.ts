@@ -6,7 +6,7 @@ import type { RotationRequest } from "#ops/keys/goal.ts";
 import { takeInventory } from "#ops/keys/inventory.ts";
 import { keysClient, retryWhileUnavailable } from "#ops/keys/keys-client.ts";
 import type { LockOutRequest } from "#ops/keys/lost-machine.ts";
-import { requireRotatingNode } from "#ops/keys/obstacles.ts";
+import { requireRotatingNode } from "#ops/keys/blockers.ts";
 import { planKeyRotation, rotateKeys } from "#ops/keys/rotate.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import { resolveNodeName } from "#ops/setup/membership.ts";

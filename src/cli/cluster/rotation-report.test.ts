@@ -50,7 +50,7 @@ test("offline nodes are named before and after the rotation", () => {
   const status: RotationStatus = {
     position,
     secrets: [],
-    obstacles: [],
+    blockers: [],
     nodes: [
       { ...node, name: "up", isOnline: true, position: { ...position, phase: "rekey" } },
       { ...node, name: "down", isOnline: false, position: initialPosition },

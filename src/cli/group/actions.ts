@@ -5,7 +5,7 @@ import { requireRoot } from "#ops/service/preflight.ts";
 import {
   disableGroup,
   enableGroup,
-  groupObstacle,
+  groupBlocker,
   isGroupEnabled,
   trivetGroup,
 } from "#release/tools/group.ts";
@@ -21,7 +21,7 @@ export function enableCommand(context: CommandContext): void {
 export function disableCommand(context: CommandContext): void {
   requireRoot("group disable");
   disableGroup();
-  if (isGroupEnabled()) throw new Error(`failed to disable the group ${trivetGroup}: ${groupObstacle()}`);
+  if (isGroupEnabled()) throw new Error(`failed to disable the group ${trivetGroup}: ${groupBlocker()}`);
   context.print(
     `The group ${trivetGroup} has no access. Its members' kubeconfigs stay valid until "trivet rotate-keys".`,
   );
@@ -31,7 +31,7 @@ export function disableCommand(context: CommandContext): void {
 export async function enableForNewNode({ launcher, progress }: CommandContext): Promise<void> {
   const report = (line: string): void => progress.line(`  ${line}`);
   await runBestEffort(`enabling the group ${trivetGroup}`, report, () => {
-    if (isGroupEnabled() || groupObstacle() !== undefined) return;
+    if (isGroupEnabled() || groupBlocker() !== undefined) return;
     if (lookUp("passwd") !== undefined)
       return report(
         `note: the group ${trivetGroup} may belong to the user ${trivetGroup}, so it gets root access only after "trivet group enable"`,

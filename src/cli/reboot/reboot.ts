@@ -64,8 +64,8 @@ async function start(
 ): Promise<boolean> {
   await using cluster = await openRebootCluster(context.launcher, flags.dataDir);
   const request = { onlyRequired: flags.required === true, timeoutMs: flags.timeout * 1000 };
-  const { reboot, obstacles } = await cluster.plan(request);
-  if (obstacles.length > 0) throw new Error(`${obstacles.join("; ")}; nothing was changed`);
+  const { reboot, blockers } = await cluster.plan(request);
+  if (blockers.length > 0) throw new Error(`${blockers.join("; ")}; nothing was changed`);
   for (const workload of Object.keys(reboot.tolerated.pods))
     context.progress.line(`  note: ${workload} is not Ready now, and will not be waited for`);
   if (reboot.remaining.length === 0) context.print("no node needs a reboot");

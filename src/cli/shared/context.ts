@@ -1,7 +1,7 @@
 /**
  * The context that `main` passes to every command: output, the installed release, and the function that runs a node.
  */
-import type { AddonChecks } from "#addons/readiness/obstacles.ts";
+import type { AddonChecks } from "#addons/readiness/blockers.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { Settings } from "#ops/config/settings.ts";
 

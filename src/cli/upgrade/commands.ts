@@ -39,6 +39,6 @@ export function addUpgradeCommands(program: Command, context: CommandContext): v
       context.print(JSON.stringify(await checkRelease(flags.dataDir, flags.cluster === true)));
     });
   dataDir(program.command("upgrade-move <move>", { hidden: true })).action(async (move, flags) =>
-    (await import("#ops/upgrade/mover.ts")).runMover(context.launcher, flags.dataDir, move),
+    (await import("#ops/upgrade/move-process.ts")).runMoveProcess(context.launcher, flags.dataDir, move),
   );
 }

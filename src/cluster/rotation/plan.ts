@@ -49,7 +49,7 @@ export function planRotation(
   return { step: { type: "advance", phase: adjacent(position, 1).phase }, times };
 }
 
-export function startObstacles(nodes: readonly Participant[]): RotationStatus["obstacles"] {
+export function startBlockers(nodes: readonly Participant[]): RotationStatus["blockers"] {
   return nodes
     .filter(({ position }) => position === undefined)
     .map(({ name }) => ({

@@ -15,7 +15,7 @@ import { startRequestSchema } from "./messages.ts";
 import type { Delivery, RotationStatus } from "./messages.ts";
 import type { RotationOptions, StartedNode } from "./options.ts";
 import { listParticipants } from "./participants.ts";
-import { startObstacles } from "./plan.ts";
+import { startBlockers } from "./plan.ts";
 import { readRotation, rotationKey, rotationSchema } from "./records.ts";
 
 export async function serveKeys(
@@ -45,7 +45,7 @@ async function status({ replica, currentPki }: RotationOptions, node: StartedNod
     nodes,
     secrets: (await node.clusterSecrets()).map(({ name }) => ({ name, isReplaced: replaced.includes(name) })),
     error: rotation?.error,
-    obstacles: startObstacles(nodes),
+    blockers: startBlockers(nodes),
   };
 }
 
@@ -54,12 +54,12 @@ async function start(
   node: StartedNode,
   { generation, isImmediate }: v.InferOutput<typeof startRequestSchema>,
 ): Promise<void> {
-  const { position, obstacles } = await status(options, node);
+  const { position, blockers } = await status(options, node);
   if (generation <= position.generation) return;
   if (position.phase !== "done" || generation !== position.generation + 1)
     throw new StatusError("Conflict", `the rotation to generation ${generation - 1} is not done`);
-  if (obstacles.length > 0)
-    throw new StatusError("Conflict", obstacles.map(({ message }) => message).join("; "));
+  if (blockers.length > 0)
+    throw new StatusError("Conflict", blockers.map(({ message }) => message).join("; "));
   const { trust } = options.currentPki.pki;
   if (isBefore(trust.position, position))
     throw new StatusError("ServiceUnavailable", "this node has not finished the previous rotation");

@@ -17,13 +17,13 @@ const policies: Resource = {
 };
 
 test("NetworkPolicies outlive the pods of a deleted namespace, whatever keeps the pods", () => {
-  const obstacles: { finalizers?: string[]; failing?: Action["type"]; error?: StatusError }[] = [
+  const blockers: { finalizers?: string[]; failing?: Action["type"]; error?: StatusError }[] = [
     { finalizers: ["example.com/wait"] },
     { failing: "list", error: new StatusError("Timeout", "no response") },
     { failing: "delete", error: new StatusError("Forbidden", "denied by a webhook") },
     { failing: "delete", error: new StatusError("NotFound", "a webhook chooses its own reason") },
   ];
-  for (const { finalizers = [], failing, error } of obstacles) {
+  for (const { finalizers = [], failing, error } of blockers) {
     const world = new World();
     const verbs = ["list", "delete"];
     world.respond = () => ({ failures: {}, resources: [policies, pods].map((each) => ({ ...each, verbs })) });

@@ -45,7 +45,7 @@ export const namespaceController: Controller = {
 };
 
 /** What keeps a namespace after one attempt to empty it. */
-interface Obstacles {
+interface Blockers {
   discoveryFailure?: string | undefined;
   errors: unknown[];
   hasPods: boolean;
@@ -64,10 +64,10 @@ function* planNamespace(view: View, name: string, nowMs: number): Plan {
   const live = yield* find(namespaces, undefined, name);
   if (live?.metadata.uid !== cached.metadata.uid || !awaitsCleanup(live)) return;
 
-  const obstacles = yield* empty(live);
-  const status = statusOf(live, obstacles, nowMs);
+  const blockers = yield* empty(live);
+  const status = statusOf(live, blockers, nowMs);
   const latest = equal(status, live.status) ? live : yield* updateStatus(namespaces, { ...live, status });
-  const { discoveryFailure, errors, hasPods, remaining } = obstacles;
+  const { discoveryFailure, errors, hasPods, remaining } = blockers;
   const hasFailed = discoveryFailure !== undefined || errors.length > 0;
   if (hasFailed || hasPods || remaining.length > 0) {
     const recheck = !hasPods && (hasFailed || ageMs > stuckAfterMs) ? retryAfter : requeueAfter;
@@ -81,19 +81,19 @@ function awaitsCleanup({ metadata, spec }: Namespace): boolean {
   return metadata.deletionTimestamp !== undefined && spec.finalizers?.includes(finalizer) === true;
 }
 
-function* empty({ metadata: { name, deletionTimestamp } }: Namespace): Plan<Obstacles> {
+function* empty({ metadata: { name, deletionTimestamp } }: Namespace): Plan<Blockers> {
   assert(deletionTimestamp !== undefined, "only a terminating namespace is emptied");
   const { resources, failure } = yield* discoverContent();
-  const obstacles: Obstacles = { discoveryFailure: failure, errors: [], hasPods: false, remaining: [] };
-  obstacles.errors = yield* collectErrors(resources.filter(isPods), function* (resource) {
-    obstacles.hasPods = (yield* deleteAll(resource, name)).length > 0;
+  const blockers: Blockers = { discoveryFailure: failure, errors: [], hasPods: false, remaining: [] };
+  blockers.errors = yield* collectErrors(resources.filter(isPods), function* (resource) {
+    blockers.hasPods = (yield* deleteAll(resource, name)).length > 0;
   });
-  if (obstacles.hasPods || obstacles.errors.length > 0) return obstacles;
+  if (blockers.hasPods || blockers.errors.length > 0) return blockers;
   const others = resources.filter((each) => !isPods(each));
-  obstacles.errors = yield* collectErrors(others, function* (resource) {
-    for (const object of yield* deleteAll(resource, name)) obstacles.remaining.push({ resource, object });
+  blockers.errors = yield* collectErrors(others, function* (resource) {
+    for (const object of yield* deleteAll(resource, name)) blockers.remaining.push({ resource, object });
   });
-  return obstacles;
+  return blockers;
 }
 
 function* discoverContent(): Plan<{ resources: DiscoveredResource[]; failure: string | undefined }> {
@@ -140,7 +140,7 @@ function isPods({ group, plural }: Resource): boolean {
 
 function statusOf(
   { status }: Namespace,
-  { discoveryFailure, errors, remaining }: Obstacles,
+  { discoveryFailure, errors, remaining }: Blockers,
   nowMs: number,
 ): Namespace["status"] {
   const resources = tally(

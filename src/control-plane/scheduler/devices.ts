@@ -30,6 +30,6 @@ export const dynamicResourcesScore: ScorePlugin = {
 export function devicePostFilterMessage(devices: DeviceDemand | undefined): string {
   if (devices === undefined || devices.unschedulableReason !== undefined)
     return "no new claims to deallocate";
-  const { blockingClaim: obstacle } = devices;
-  return obstacle === undefined ? "still not schedulable" : `${obstacle.remedy} of ResourceClaim completed`;
+  const { blockingClaim: blocker } = devices;
+  return blocker === undefined ? "still not schedulable" : `${blocker.remedy} of ResourceClaim completed`;
 }

@@ -11,7 +11,7 @@ import type { NodeEvaluator, PreparedFilter } from "./node-evaluation.ts";
 import { withPods } from "./node-info.ts";
 import { permittedNodeNames } from "./node-selection.ts";
 import { topologySpread } from "./spread.ts";
-import type { FilterFailure, FilterPlugin, NodeInfo, Obstacle, Snapshot } from "./types.ts";
+import type { FilterFailure, FilterPlugin, NodeInfo, Blocker, Snapshot } from "./types.ts";
 import { volumeFilters } from "./volume-filters.ts";
 
 /** It reads live topology counts, so it is valid only until the next pod or snapshot is examined. */
@@ -19,7 +19,7 @@ export interface Fit {
   pod: Pod;
   snapshot: Snapshot;
   /** If set, every node is rejected for this reason. */
-  obstacle: Obstacle | undefined;
+  blocker: Blocker | undefined;
   evaluate: NodeEvaluator;
   /** Returns the first reason that the pod does not fit on the node at this index of the snapshot. */
   check: (info: NodeInfo, index: number) => FilterFailure | undefined;
@@ -53,7 +53,7 @@ export function fitOf(pod: Pod, snapshot: Snapshot): Fit {
   const nowhere = (plugin: string, reason: string): Fit => {
     const failure = { plugin, reasons: [reason], resolvable: false };
     const check = (): FilterFailure => failure;
-    return { pod, snapshot, obstacle: { plugin, reason }, evaluate, check, checkWithout: check };
+    return { pod, snapshot, blocker: { plugin, reason }, evaluate, check, checkWithout: check };
   };
   const names = permittedNodeNames(pod);
   if (names?.size === 0) return nowhere("NodeAffinity", "pod affinity terms conflict");
@@ -75,5 +75,5 @@ export function fitOf(pod: Pod, snapshot: Snapshot): Fit {
     if (nominees?.has(info.name)) return checkWithout(info, []);
     return evaluate(info, index).failure ?? firstFilterFailure(filters, info);
   };
-  return { pod, snapshot, obstacle: undefined, evaluate, check, checkWithout };
+  return { pod, snapshot, blocker: undefined, evaluate, check, checkWithout };
 }

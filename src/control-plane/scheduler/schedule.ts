@@ -86,7 +86,7 @@ function scan(fit: Fit, startIndex: number, nodesToFind = sampleSize(fit.snapsho
   return {
     winners: bestNodes(fit.pod, candidates, evaluations, fit.snapshot),
     rejections: new Map(candidates.length === 0 ? rejected : []),
-    examined: fit.obstacle === undefined ? examined : 0,
+    examined: fit.blocker === undefined ? examined : 0,
   };
 }
 
@@ -97,14 +97,14 @@ function sampleSize(nodeCount: number): number {
 }
 
 function explain(fit: Fit, rejections: ReadonlyMap<NodeInfo, FilterFailure>): Unschedulable {
-  const { obstacle, snapshot } = fit;
+  const { blocker, snapshot } = fit;
   const rejectedBy = new Set(rejections.values().map(({ plugin }) => plugin));
   const base = { type: "unschedulable", preemption: undefined, keepsNomination: false, rejectedBy } as const;
   const message = (...endings: string[]): string =>
-    failureMessage(snapshot.nodes.length, obstacle?.reason, rejections, endings);
+    failureMessage(snapshot.nodes.length, blocker?.reason, rejections, endings);
   if (snapshot.nodes.length === 0) return { ...base, message: "no nodes available to schedule pods" };
   // kube-scheduler's message has this odd ending too.
-  if (obstacle !== undefined && obstacle.plugin !== "DynamicResources")
+  if (blocker !== undefined && blocker.plugin !== "DynamicResources")
     return { ...base, message: message("not found"), keepsNomination: true };
   const outcome = findPreemption(fit, rejections);
   if ("victims" in outcome) {

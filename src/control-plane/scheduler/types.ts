@@ -85,7 +85,7 @@ export interface Rejection {
 export type FilterFailure = Rejection & { plugin: string };
 
 /** The reason that a pod fits on no node, with the name of the plugin that returned it. */
-export interface Obstacle {
+export interface Blocker {
   reason: string;
   plugin: string;
 }

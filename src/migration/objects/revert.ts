@@ -111,7 +111,7 @@ async function awaitDeletion(
   options: WriteOptions,
 ): Promise<void> {
   const remaining = new Set(deleted);
-  const obstacle = await retryUntilTimeout(options, async () => {
+  const blocker = await retryUntilTimeout(options, async () => {
     for (const object of remaining) {
       if ((await objects.find(object))?.metadata.uid === object.metadata.uid)
         return `${formatName(objectNameOf(object))} is still being deleted`;
@@ -119,8 +119,8 @@ async function awaitDeletion(
     }
     return undefined;
   });
-  if (obstacle !== undefined)
+  if (blocker !== undefined)
     throw new RevertError(
-      `failed to remove the copies from Trivet: ${obstacle}; check its pods and finalizers, and try again`,
+      `failed to remove the copies from Trivet: ${blocker}; check its pods and finalizers, and try again`,
     );
 }

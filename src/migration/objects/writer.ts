@@ -62,7 +62,7 @@ export async function writeStage(
   return new StageWriter(client, plan, stage, options).write();
 }
 
-/** Repeats `attempt` until it returns no obstacle, and reports long waits. Returns the last obstacle on timeout. */
+/** Repeats `attempt` until it returns no blocker, and reports long waits. Returns the last blocker on timeout. */
 export function retryUntilTimeout(
   { timeoutMs, onProgress }: WriteOptions,
   attempt: () => Promise<string | undefined>,
@@ -200,13 +200,13 @@ class StageWriter {
     };
     const isReady = ({ status }: Pod): boolean =>
       status?.conditions?.some((each) => each.type === "Ready" && each.status === "True") === true;
-    const obstacle = await retryUntilTimeout(this.#options, async () => {
+    const blocker = await retryUntilTimeout(this.#options, async () => {
       const { items } = await this.#client.list<KubeObject & Pod>(pods, query);
       return items.some((pod) => until === "created" || isReady(pod))
         ? undefined
         : `no pod of the webhook's ${formatName(name)} is ${until}`;
     });
-    if (obstacle !== undefined)
+    if (blocker !== undefined)
       this.#problems.push({
         objects: [name],
         cause: `No pod of this webhook was ${until} in time.`,

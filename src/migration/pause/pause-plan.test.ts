@@ -5,7 +5,7 @@ import { nameOf } from "#migration/plan/inventory.ts";
 import { make, ownedBy, snapshot } from "#migration/plan/objects.test-support.ts";
 import {
   barrierOf,
-  findObstacles,
+  findBlockers,
   planPause,
   savePod,
   suspendedAnnotation,
@@ -64,7 +64,7 @@ test("the snapshot loses the traces of the pause, and only kube-system can hold 
 });
 
 test("pods are not stopped if that would erase a volume, or if their node cannot confirm it", () => {
-  const obstacles = findObstacles(
+  const blockers = findBlockers(
     snapshot(
       make("Node lost", { status: { conditions: [{ type: "Ready", status: "Unknown" }] } }),
       pod("a/stranded", {}, { nodeName: "lost" }),
@@ -74,5 +74,5 @@ test("pods are not stopped if that would erase a volume, or if their node cannot
       ...["plain", "deleted", "owned"].map((name) => pod(`a/${name}`, {}, mounting(name))),
     ),
   );
-  assert.match(obstacles.join("\n"), /^.*lost is not Ready.*\nthe PVC a\/deleted .*\nthe PVC a\/owned .*$/);
+  assert.match(blockers.join("\n"), /^.*lost is not Ready.*\nthe PVC a\/deleted .*\nthe PVC a\/owned .*$/);
 });

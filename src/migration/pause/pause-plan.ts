@@ -76,16 +76,16 @@ export function planPause(snapshot: ClusterSnapshot): PausePlan {
 }
 
 /** Returns the reasons why the pods cannot be stopped safely, each with its remedy. */
-export function findObstacles(snapshot: ClusterSnapshot): string[] {
+export function findBlockers(snapshot: ClusterSnapshot): string[] {
   const source = new Inventory(snapshot.objects);
   const { spared } = planPause(snapshot);
   const stopping = source.list("Pod").filter((pod) => mayBeRunning(pod) && !spared.has(pod.metadata.uid));
-  const obstacles = new Set<string>();
+  const blockers = new Set<string>();
   for (const pod of stopping) {
     const { nodeName, volumes = [] } = podSpecOf(pod);
     const node = source.get("Node", undefined, nodeName ?? "") as Node | undefined;
     if (node !== undefined && !isNodeReady(node))
-      obstacles.add(
+      blockers.add(
         `the source's node ${nodeName} is not Ready, so its pods cannot be stopped: repair it, or power it off and delete the Node`,
       );
     for (const { persistentVolumeClaim } of volumes) {
@@ -95,12 +95,12 @@ export function findObstacles(snapshot: ClusterSnapshot): string[] {
         persistentVolumeClaim?.claimName ?? "",
       );
       if (claim && (claim.metadata.deletionTimestamp || source.lineageOf(claim).includes(pod)))
-        obstacles.add(
+        blockers.add(
           `the PVC ${claim.metadata.namespace}/${nameOf(claim)} is being deleted or is owned by its pod, so stopping the pod could erase its data: set its volume's reclaim policy to Retain, and recreate the PVC`,
         );
     }
   }
-  return [...obstacles];
+  return [...blockers];
 }
 
 /** A kubelet sets the grace period to zero once the containers have exited. Only finalizers then keep the object. */

@@ -61,7 +61,7 @@ export async function stopPodsExcept(source: Client, kept: PodUids, options: Wri
     (pod) => podSpecOf(pod).terminationGracePeriodSeconds ?? 0,
   );
   const timeoutMs = options.timeoutMs + 1000 * Math.max(0, ...gracePeriods.map(Number));
-  const obstacle = await retryUntilTimeout({ ...options, timeoutMs }, async () => {
+  const blocker = await retryUntilTimeout({ ...options, timeoutMs }, async () => {
     const running = await runningPodsExcept(source, kept);
     // A suspended Job deletes its own pods.
     const toDelete = running.filter((pod) => !pod.metadata.deletionTimestamp && !isOwnedBy(pod, "Job"));
@@ -74,8 +74,8 @@ export async function stopPodsExcept(source: Client, kept: PodUids, options: Wri
     });
     return running.length === 0 ? undefined : `still running: ${summarize(running.map(objectNameOf))}`;
   });
-  if (obstacle !== undefined)
-    throw new PauseError(`failed to stop the source's pods (${obstacle}): check that their nodes are Ready`);
+  if (blocker !== undefined)
+    throw new PauseError(`failed to stop the source's pods (${blocker}): check that their nodes are Ready`);
 }
 
 export async function runningPodsExcept(source: Client, kept: PodUids): Promise<KubeObject[]> {
@@ -87,20 +87,20 @@ export async function resumeWorkloads(source: Client, options: WriteOptions): Pr
   await liftBarrier(source);
   await wakeControllers(source);
   // The user's webhooks reject these writes until their own pods are back.
-  const obstacle = await retryUntilTimeout(options, async () => {
-    const obstacles: (string | undefined | void)[] = [];
+  const blocker = await retryUntilTimeout(options, async () => {
+    const blockers: (string | undefined | void)[] = [];
     for (const resource of [jobs, cronJobs])
       for (const object of (await source.list<KubeObject>(resource)).items)
         if (object.metadata.annotations?.[suspendedAnnotation] !== undefined)
-          obstacles.push(await setSuspended(source, object, false).catch(describeRejection(object)));
+          blockers.push(await setSuspended(source, object, false).catch(describeRejection(object)));
     for (const secret of (
       await source.list(secrets, { namespace: "kube-system", labelSelector: migrationLabel })
     ).items)
-      obstacles.push(await restorePod(source, secret).catch(describeRejection(secret)));
-    return obstacles.find((each) => typeof each === "string");
+      blockers.push(await restorePod(source, secret).catch(describeRejection(secret)));
+    return blockers.find((each) => typeof each === "string");
   });
-  if (obstacle !== undefined)
-    throw new PauseError(`failed to resume all of the source's workloads: ${obstacle}`);
+  if (blocker !== undefined)
+    throw new PauseError(`failed to resume all of the source's workloads: ${blocker}`);
 }
 
 /** Trivet cannot attach a disk that an old node still holds. A timeout only warns, because the applications are down. */
@@ -110,14 +110,14 @@ async function awaitDetachment(
   options: WriteOptions,
 ): Promise<void> {
   const timeoutMs = Math.min(options.timeoutMs, detachTimeoutMs);
-  const obstacle = await retryUntilTimeout({ ...options, timeoutMs }, async () => {
+  const blocker = await retryUntilTimeout({ ...options, timeoutMs }, async () => {
     const attached = (await source.list<VolumeAttachment>(volumeAttachments)).items
       .flatMap(({ spec }) => spec.source.persistentVolumeName ?? [])
       .filter((name) => volumes.includes(name));
     return attached.length === 0 ? undefined : `still attached to the source's nodes: ${attached.join(", ")}`;
   });
-  if (obstacle !== undefined)
-    options.onProgress(`warning: ${obstacle}; if their pods do not start, detach them in the storage system`);
+  if (blocker !== undefined)
+    options.onProgress(`warning: ${blocker}; if their pods do not start, detach them in the storage system`);
 }
 
 async function setSuspended(source: Client, { kind, metadata }: KubeObject, suspend: boolean): Promise<void> {
@@ -159,7 +159,7 @@ async function wakeControllers(source: Client): Promise<void> {
   }
 }
 
-/** Returns the obstacle, if there is one. */
+/** Returns the blocker, if there is one. */
 async function restorePod(source: Client, secret: KubeObject): Promise<string | undefined> {
   const pod = savedPodOf(secret);
   const live = await source.get(pods, pod.metadata.namespace, nameOf(pod)).catch(ignoreReasons("NotFound"));

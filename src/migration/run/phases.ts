@@ -10,7 +10,7 @@ import { installationOf } from "#migration/hosts/distributions.ts";
 import { readCluster } from "#migration/objects/read-cluster.ts";
 import { requireNoConflicts, writeStage } from "#migration/objects/writer.ts";
 import { barrierOwner, raiseBarrier } from "#migration/pause/barrier.ts";
-import { findObstacles, planPause, withoutPause } from "#migration/pause/pause-plan.ts";
+import { findBlockers, planPause, withoutPause } from "#migration/pause/pause-plan.ts";
 import { runningPodsExcept, stopApplications, stopPodsExcept } from "#migration/pause/pause.ts";
 import { Inventory } from "#migration/plan/inventory.ts";
 import type { MigrationPlan } from "#migration/plan/plan.ts";
@@ -78,8 +78,8 @@ export function stopPhase(migration: Migration): Promise<void> {
       if (!existsSync(migrationPaths(dataDir).snapshot)) {
         await raiseBarrier(source, state.id);
         const before = await readCluster(source);
-        const [obstacle] = findObstacles(before);
-        if (obstacle !== undefined) throw new MigrationError(obstacle);
+        const [blocker] = findBlockers(before);
+        if (blocker !== undefined) throw new MigrationError(blocker);
         await stopApplications(source, planPause(before), state.id, options);
         await saveSnapshot(
           migration,

@@ -20,7 +20,7 @@ export async function awaitServing(migration: Migration, cluster: Client): Promi
   const expected = new Set(migration.state.serving);
   let down: ObjectName[] = [];
   await step(migration, "waiting until the applications are Ready", async (options) => {
-    const obstacle = await retryUntilTimeout(options, async () => {
+    const blocker = await retryUntilTimeout(options, async () => {
       const lists = await Promise.all(
         [deployments, statefulSets, daemonSets].map((each) => cluster.list<KubeObject>(each)),
       );
@@ -30,7 +30,7 @@ export async function awaitServing(migration: Migration, cluster: Client): Promi
         .map(objectNameOf);
       return down.length === 0 ? undefined : summarize(down);
     });
-    return obstacle === undefined ? "Ready" : "timed out";
+    return blocker === undefined ? "Ready" : "timed out";
   });
   return down;
 }

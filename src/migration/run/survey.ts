@@ -12,7 +12,7 @@ import { k3sRegistriesFile } from "#migration/hosts/distributions.ts";
 import { executeOn, findProgram, HostError, hostOf } from "#migration/hosts/host.ts";
 import type { Host } from "#migration/hosts/host.ts";
 import { readCluster } from "#migration/objects/read-cluster.ts";
-import { findObstacles } from "#migration/pause/pause-plan.ts";
+import { findBlockers } from "#migration/pause/pause-plan.ts";
 import { Inventory, nameOf } from "#migration/plan/inventory.ts";
 import type { MigrationPlan, VolumeTransfer } from "#migration/plan/plan.ts";
 import { planMigration } from "#migration/plan/planner.ts";
@@ -58,7 +58,7 @@ export async function surveyClusters(migration: Migration, source: ClusterSnapsh
   const server = sourceHosts.find(({ name }) => isServer(source, name)) ?? sourceHosts[0];
   const lostSettings = state.phase === "copy" ? await surveySettings(state, nodesOf(source), server) : [];
   const inputs = { ...planInputsOf(migration), source, target };
-  const blockers = (state.phase === "copy" ? findObstacles(source) : []).map(
+  const blockers = (state.phase === "copy" ? findBlockers(source) : []).map(
     (text): Error => new MigrationError(text),
   );
   const block = (error: unknown): undefined => void blockers.push(toError(error));

@@ -280,7 +280,7 @@ test("added plugins move to the standard layout, and keep the network there", as
   assert.deepEqual(host.sharedFiles(), {});
 });
 
-const obstacles: Record<string, (host: Host) => unknown> = {
+const blockers: Record<string, (host: Host) => unknown> = {
   "belong to another node": (host) => host.prepare("standard", { dataDir: "other" }),
   "serve another kubelet"(host) {
     host.write("etc/net.d/05-cilium.conflist", network("cilium"));
@@ -292,7 +292,7 @@ const obstacles: Record<string, (host: Host) => unknown> = {
     symlinkSync("snap", host.path("etc/net.d"));
   },
 };
-for (const [name, arrange] of Object.entries(obstacles))
+for (const [name, arrange] of Object.entries(blockers))
   test(`the network stays private if the directories ${name}`, async (t) => {
     const host = new Host(t);
     await arrange(host);

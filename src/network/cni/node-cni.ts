@@ -87,11 +87,11 @@ async function applyLayout(options: NodeCniOptions, plugins: StandardPlugins): P
     // The installers of added plugins would not follow the network to its private directory.
     if (layout === "standard" || openConfigDirectory(options).addedPlugins.length > 0) return;
   } else if (layout === "standard") {
-    const obstacle =
+    const blocker =
       findOtherOwner(paths, options.findOtherKubelet, directories) ??
       (await plugins.sync().then(() => undefined, errorMessage));
-    if (obstacle === undefined) return claimStandardDirectories(paths, logger, directories);
-    logger.warn("failed to use the standard CNI directories", { error: obstacle });
+    if (blocker === undefined) return claimStandardDirectories(paths, logger, directories);
+    logger.warn("failed to use the standard CNI directories", { error: blocker });
   }
   const text = readIfExists(join(paths.cniConf, ownFileNames.standard));
   await releaseStandardDirectories(paths, directories);

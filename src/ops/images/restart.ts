@@ -5,7 +5,7 @@ import { daemonSets, deployments, pods, statefulSets } from "#kube/kinds/resourc
 import { RuntimeClient } from "#node/kubelet/cri/runtime-client.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import { requireContainerdSocket } from "./images.ts";
-import { obstacleOf, progressOf, pullPoliciesOf, restartAnnotation, titleOf } from "./rollout.ts";
+import { blockerOf, progressOf, pullPoliciesOf, restartAnnotation, titleOf } from "./rollout.ts";
 import type { Progress, Workload } from "./rollout.ts";
 
 export interface RestartOptions {
@@ -51,9 +51,9 @@ async function restartAndWait(
   if (users.length === 0) warn(`no Deployment, StatefulSet or DaemonSet uses ${names.join(" or ")}`);
   const restarted: string[] = [];
   for (const workload of users) {
-    const [title, obstacle] = [titleOf(workload), obstacleOf(workload)];
-    if (obstacle !== undefined) {
-      warn(`${title} is not restarted, because ${obstacle}`);
+    const [title, blocker] = [titleOf(workload), blockerOf(workload)];
+    if (blocker !== undefined) {
+      warn(`${title} is not restarted, because ${blocker}`);
       continue;
     }
     if (pullPoliciesOf(workload, names).includes("Always"))

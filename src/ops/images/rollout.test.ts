@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import type { Pod } from "#kube/kinds/resources.ts";
-import { obstacleOf, progressOf, pullPoliciesOf, restartAnnotation } from "./rollout.ts";
+import { blockerOf, progressOf, pullPoliciesOf, restartAnnotation } from "./rollout.ts";
 import type { Workload } from "./rollout.ts";
 
 const image = { names: ["docker.io/library/app:latest"], ids: ["new"] };
@@ -95,12 +95,12 @@ test("workloads are selected by qualified name, and those that would keep pods a
   ];
   const workload = workloadOf("deployment", { spec: { template: { spec: { containers } } } });
   assert.deepEqual(pullPoliciesOf(workload, image.names), ["Always", "Never"]);
-  assert.equal(obstacleOf(workload), undefined);
-  assert.match(obstacleOf(workloadOf("deployment", { spec: { paused: true } }))!, /paused/);
+  assert.equal(blockerOf(workload), undefined);
+  assert.match(blockerOf(workloadOf("deployment", { spec: { paused: true } }))!, /paused/);
   assert.match(
-    obstacleOf(workloadOf("daemonset", { spec: { updateStrategy: { type: "OnDelete" } } }))!,
+    blockerOf(workloadOf("daemonset", { spec: { updateStrategy: { type: "OnDelete" } } }))!,
     /OnDelete/,
   );
   const partitioned = { spec: { updateStrategy: { rollingUpdate: { partition: 1 } } } };
-  assert.match(obstacleOf(workloadOf("statefulset", partitioned))!, /partition/);
+  assert.match(blockerOf(workloadOf("statefulset", partitioned))!, /partition/);
 });

@@ -32,7 +32,7 @@ export function pullPoliciesOf({ object }: Workload, names: readonly string[]): 
 }
 
 /** Returns why a changed template would not replace all pods of the workload. */
-export function obstacleOf({ kind, object }: Workload): string | undefined {
+export function blockerOf({ kind, object }: Workload): string | undefined {
   if (kind === "deployment") return object.spec?.paused ? "it is paused" : undefined;
   if (object.spec?.updateStrategy?.type === "OnDelete") return "its update strategy is OnDelete";
   const isPartitioned = kind === "statefulset" && object.spec?.updateStrategy?.rollingUpdate?.partition;

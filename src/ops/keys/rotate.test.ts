@@ -16,7 +16,7 @@ import { readGoal, removeGoal } from "./goal.ts";
 import type { RotationRequest } from "./goal.ts";
 import { retryWhileUnavailable } from "./keys-client.ts";
 import type { KeysClient } from "./keys-client.ts";
-import { selectObstacles } from "./obstacles.ts";
+import { selectBlockers } from "./blockers.ts";
 import { choosePlan, rotateKeys } from "./rotate.ts";
 
 const [routine, immediate] = [{ isImmediate: false }, { isImmediate: true }];
@@ -59,7 +59,7 @@ class ModelCluster implements KeysClient {
         position,
         ...(name === "n1" && error !== undefined && { position: initialPosition, error }),
       }));
-    return { position, nodes, secrets: [], obstacles: [] };
+    return { position, nodes, secrets: [], blockers: [] };
   }
 
   start(generation: number, isImmediate: boolean): Promise<RotationStatus> {
@@ -199,15 +199,15 @@ test("calls outlast restarts and retired certificates, but not a refusal", async
   );
 });
 
-test("unreported and revertible nodes are obstacles, unless they are being locked out", () => {
-  const obstacles = ["new", "lost"].map((node) => ({ node, message: `${node} has no report` }));
+test("unreported and revertible nodes are blockers, unless they are being locked out", () => {
+  const blockers = ["new", "lost"].map((node) => ({ node, message: `${node} has no report` }));
   const releases = [
     { name: "on-trial", previous: "a" },
     { name: "lost", previous: "a" },
     { name: "current" },
   ];
   assert.match(
-    selectObstacles({ obstacles }, releases, "lost").join("\n"),
+    selectBlockers({ blockers }, releases, "lost").join("\n"),
     /^new has no report\n.*"on-trial" can still roll back.*$/,
   );
 });

@@ -11,7 +11,7 @@ import type { ClusterFacts, Goal, RotationRequest } from "./goal.ts";
 import { retryWhileUnavailable } from "./keys-client.ts";
 import { unknownNodeError } from "./lost-machine.ts";
 import type { LostMachine } from "./lost-machine.ts";
-import { findObstacles } from "./obstacles.ts";
+import { findBlockers } from "./blockers.ts";
 
 interface RotateOptions extends FollowOptions {
   dataDir: string;
@@ -48,17 +48,17 @@ export async function planKeyRotation(
     Date.now(),
   );
   const { goal } = plan;
-  const [obstacles, tokens] = await retryWhileUnavailable(
+  const [blockers, tokens] = await retryWhileUnavailable(
     () =>
       Promise.all([
-        satisfies(status.position, goal) ? [] : findObstacles(dataDir, status, plan.nodeToRemove, report),
+        satisfies(status.position, goal) ? [] : findBlockers(dataDir, status, plan.nodeToRemove, report),
         listSharedTokens(dataDir),
       ]),
     timeoutMs,
     report,
   );
-  if (obstacles.length > 0)
-    throw new Error(["the keys cannot be rotated, so nothing was changed:", ...obstacles].join("\n  "));
+  if (blockers.length > 0)
+    throw new Error(["the keys cannot be rotated, so nothing was changed:", ...blockers].join("\n  "));
   const hadSharedTokens = goal.hadSharedTokens === true || tokens.length > 0;
   return { ...plan, goal: { ...goal, hadSharedTokens } };
 }

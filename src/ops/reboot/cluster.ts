@@ -17,7 +17,7 @@ export interface RebootCluster extends RebootPorts, AsyncDisposable {
   plan(request: RebootRequest): Promise<RebootPlan>;
 }
 
-const upgradeObstacle = 'an upgrade is running or unfinished: see "trivet status"';
+const upgradeBlocker = 'an upgrade is running or unfinished: see "trivet status"';
 
 export async function openRebootCluster(launcher: string, dataDir: string): Promise<RebootCluster> {
   requireControlPlane(dataDir);
@@ -38,18 +38,18 @@ export async function openRebootCluster(launcher: string, dataDir: string): Prom
       const all = [local, ...(await admin.otherNodes())];
       const inspected = await Promise.all(all.map((steps) => steps.inspect().catch(toError)));
       const plan = planReboot(inspected, await view.health(), request);
-      if ((await readUpgrade(client, Date.now())) !== undefined) plan.obstacles.push(upgradeObstacle);
+      if ((await readUpgrade(client, Date.now())) !== undefined) plan.blockers.push(upgradeBlocker);
       return plan;
     },
     read: () => readReboot(dataDir),
     write: (reboot) => writeReboot(dataDir, reboot),
     async lock() {
-      if ((await readUpgrade(client, Date.now())) !== undefined) throw new Error(upgradeObstacle);
+      if ((await readUpgrade(client, Date.now())) !== undefined) throw new Error(upgradeBlocker);
       if (!hasProcessLock) await acquireLock(new ReleaseStore(dataDir), "command");
       hasProcessLock = true;
       if ((await lock.acquire()) === undefined) return;
       await lock.release("untouched");
-      throw new Error(upgradeObstacle);
+      throw new Error(upgradeBlocker);
     },
     // A lock that cannot be released expires.
     unlock: () => lock.release("untouched").catch(() => undefined),

@@ -8,13 +8,13 @@ export async function drive(cluster: RebootCluster, window: string | undefined):
   const last = await cluster.read();
   // After a failure, the next node might fail in the same way, so an administrator has to look first.
   if (window !== undefined && last?.state !== "running" && last?.state !== "failed") {
-    const { reboot, obstacles } = await cluster.plan({
+    const { reboot, blockers } = await cluster.plan({
       onlyRequired: true,
       window,
       timeoutMs: defaultTimeoutMs,
     });
     const revision = last?.revision ?? 0;
-    const [reason] = obstacles;
+    const [reason] = blockers;
     if (reboot.remaining.length > 0)
       await cluster.write({
         ...reboot,

@@ -14,7 +14,7 @@ export interface RebootRequest extends Pick<Reboot, "timeoutMs" | "window"> {
 
 export interface RebootPlan {
   reboot: Omit<Reboot, "revision">;
-  obstacles: string[];
+  blockers: string[];
 }
 
 export const defaultTimeoutMs = 900_000;
@@ -28,11 +28,11 @@ export function planReboot(
   const nodes = inspected.flatMap((each) => (each instanceof Error ? [] : each));
   const selected = nodes.filter(({ boot }) => !onlyRequired || boot?.isRebootRequired);
   const tolerated = unhealthyIn(health);
-  const obstacles = [
-    ...inspected.map((each) => (each instanceof Error ? each.message : nodeObstacle(each))),
-    ...selected.map(({ name, boot }) => boot?.obstacle ?? quorumRisk(health, name)),
+  const blockers = [
+    ...inspected.map((each) => (each instanceof Error ? each.message : nodeBlocker(each))),
+    ...selected.map(({ name, boot }) => boot?.blocker ?? quorumRisk(health, name)),
   ].filter((each) => each !== undefined);
-  const problem = obstacles.length === 0 ? infrastructureProblem(health, tolerated) : undefined;
+  const problem = blockers.length === 0 ? infrastructureProblem(health, tolerated) : undefined;
   const remaining = sortForUpgrade(selected, health).map(({ name, role, boot }) => ({
     name,
     role,
@@ -40,12 +40,12 @@ export function planReboot(
   }));
   return {
     reboot: { ...request, state: "running", remaining, rebooted: [], tolerated },
-    obstacles: problem === undefined ? [...new Set(obstacles)] : [problem],
+    blockers: problem === undefined ? [...new Set(blockers)] : [problem],
   };
 }
 
 /** Any control-plane node may become the leader, which must be able to continue. */
-function nodeObstacle(facts: NodeFacts): string | undefined {
+function nodeBlocker(facts: NodeFacts): string | undefined {
   const { name, version, boot, previous } = facts;
   if (boot === undefined)
     return `${name} runs ${version}, which has no rolling reboots: run "trivet upgrade --cluster" first`;

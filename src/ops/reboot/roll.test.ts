@@ -21,8 +21,8 @@ async function run(site: Site, window?: string): Promise<void> {
 }
 
 async function start(site: Site): Promise<void> {
-  const { reboot, obstacles } = await site.plan({ onlyRequired: false, timeoutMs: 300_000 });
-  assert.deepEqual(obstacles, []);
+  const { reboot, blockers } = await site.plan({ onlyRequired: false, timeoutMs: 300_000 });
+  assert.deepEqual(blockers, []);
   await site.write({ ...reboot, revision: 0 });
 }
 

@@ -7,7 +7,7 @@ import type { NodeFacts } from "./steps.ts";
 
 export function factsOf(name: string, changes: Partial<NodeFacts> = {}): NodeFacts {
   const host = { architecture: "amd64", glibc: "2.36", nodeVersion: "26.10.0", freeBytes: 2 ** 32 };
-  const releases = { version: "1.0.0", installed: { version: "1.0.0" }, staged: [], hasWayBack: true };
+  const releases = { version: "1.0.0", installed: { version: "1.0.0" }, staged: [], canRollBack: true };
   return {
     name,
     role: "control-plane",

@@ -22,7 +22,7 @@ import { requireNode } from "#ops/admin-client/node-access.ts";
 import { lockHolders, requireUnlocked } from "./process-lock.ts";
 import { readLocalReleases, checkReadyAtVersion } from "./local-node.ts";
 import { readBootFacts, rebootMachine } from "./machine.ts";
-import { readLastMove, startMover } from "./mover.ts";
+import { readLastMove, startMoveProcess } from "./move-process.ts";
 
 const maxMoveMs = 900_000;
 /** The free space that a node needs to start: a few Raft log segments. */
@@ -65,7 +65,7 @@ export function localSteps(launcher: string, dataDir: string, isCluster = false)
         if (readLastMove(releases)?.id === move.id) return;
         if (freeBytes(dataDir) < minFreeBytes)
           throw new Error("the disk is full, so the node would not start again");
-        await startMover(dataDir, move);
+        await startMoveProcess(dataDir, move);
       }),
     finish: () =>
       runStep("failed to install the package", () => finalizeRelease(readLocalReleases(launcher, dataDir))),
@@ -98,7 +98,7 @@ async function gatherFacts(launcher: string, dataDir: string): Promise<NodeFacts
     keys: readKeyFacts(dataDir, role),
     boot: readBootFacts(dataDir, name),
     staged: releases.names().flatMap((each) => /^(.+)_[\da-f]+$/.exec(each)?.[1] ?? []),
-    hasWayBack: canRollBack(local),
+    canRollBack: canRollBack(local),
     previous: previous && versionOfTree(previous),
     lastMove: readLastMove(releases),
   };

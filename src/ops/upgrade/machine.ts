@@ -13,15 +13,15 @@ export function readBootFacts(dataDir: string, name: string): NonNullable<NodeFa
   return {
     id: bootId(),
     isRebootRequired: rebootRequests.some((path) => existsSync(path)),
-    obstacle: isManaged
+    blocker: isManaged
       ? undefined
       : `systemd does not start ${name} at boot, so it might not return from a reboot`,
   };
 }
 
 export function rebootMachine(dataDir: string, name: string, fromBootId: string): void {
-  const { id, obstacle } = readBootFacts(dataDir, name);
+  const { id, blocker } = readBootFacts(dataDir, name);
   if (id !== fromBootId) return;
-  if (obstacle !== undefined) throw new Error(obstacle);
+  if (blocker !== undefined) throw new Error(blocker);
   systemctl("reboot");
 }

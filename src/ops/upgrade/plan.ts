@@ -158,7 +158,7 @@ function abbreviate(users: readonly string[]): string {
   return `${users.slice(0, maxUsersShown).join(", ")}${more}`;
 }
 
-function notesFor({ name, version, hasWayBack: canRollBack }: NodeFacts, inputs: UpgradeInputs): string[] {
+function notesFor({ name, version, canRollBack }: NodeFacts, inputs: UpgradeInputs): string[] {
   const voters = inputs.health.members.filter(({ role }) => role === "voter");
   const isNeededForQuorum = voters.length < 3 && voters.some((each) => each.name === name);
   const notes: string[] = [];

@@ -8,8 +8,9 @@ import { Readable } from "node:stream";
 import type { Duplex, Writable } from "node:stream";
 import * as v from "valibot";
 import { parseJson, tryParseJson, validate } from "#lib/base/validate.ts";
+import { encodeFacts, parseFacts } from "./facts-encoding.ts";
 import type { NodeSteps } from "./steps.ts";
-import { factsSchema, findingsSchema, moveSchema, releaseNameSchema } from "./steps.ts";
+import { findingsSchema, moveSchema, releaseNameSchema } from "./steps.ts";
 
 const requestSchema = v.variant("step", [
   v.object({ step: v.picklist(["inspect", "finish"]) }),
@@ -21,9 +22,6 @@ type Request = v.InferOutput<typeof requestSchema>;
 
 const responseSchema = v.object({ value: v.optional(v.unknown()), error: v.exactOptional(v.string()) });
 type Response = v.InferOutput<typeof responseSchema>;
-
-/** The released protocol sends `notReadyReason` as `trouble`, which is empty for a Ready node. */
-const wireFactsSchema = v.object({ ...factsSchema.entries, trouble: v.string() });
 
 const heartbeatMs = 2_000;
 
@@ -46,14 +44,7 @@ export function remoteSteps(name: string, connect: () => Promise<Duplex>): NodeS
     }
   }
   return {
-    async inspect() {
-      const { trouble, ...facts } = validate(
-        wireFactsSchema,
-        await call({ step: "inspect" }),
-        `the response of ${name}`,
-      );
-      return { ...facts, notReadyReason: trouble || undefined };
-    },
+    inspect: async () => parseFacts(await call({ step: "inspect" }), `the response of ${name}`),
     stage: async (release, content) => {
       const sizeBytes = content?.sizeBytes ?? 0;
       const findings = await call({ step: "stage", release, sizeBytes }, content?.read());
@@ -102,10 +93,8 @@ async function perform(steps: NodeSteps, chunks: AsyncIterator<Buffer>): Promise
   const request = tryParseJson(requestSchema, line);
   if (request === undefined) throw new Error(`this release does not support the step ${line}`);
   switch (request.step) {
-    case "inspect": {
-      const { notReadyReason: trouble = "", ...facts } = await steps.inspect();
-      return { ...facts, trouble };
-    }
+    case "inspect":
+      return encodeFacts(await steps.inspect());
     case "finish":
       return steps.finish();
     case "reboot":

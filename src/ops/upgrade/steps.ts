@@ -75,14 +75,14 @@ export const factsSchema = v.object({
   isMigrated: v.optional(v.boolean()),
   /** This and `boot` are absent if the node is too old, which the plan must still be able to report. */
   keys: v.optional(v.object({ generation: v.number(), isRotating: v.boolean() })),
-  /** `obstacle` says why the machine must not be rebooted. */
+  /** `blocker` says why the machine must not be rebooted. */
   boot: v.optional(
-    v.object({ id: v.string(), isRebootRequired: v.boolean(), obstacle: v.optional(v.string()) }),
+    v.object({ id: v.string(), isRebootRequired: v.boolean(), blocker: v.optional(v.string()) }),
   ),
   /** Versions that are already staged. */
   staged: v.array(v.string()),
   /** Whether the files of the running release are available for a rollback. */
-  hasWayBack: v.boolean(),
+  canRollBack: v.boolean(),
   /** The version before an unfinished upgrade. */
   previous: v.optional(v.string()),
   lastMove: v.optional(moveOutcomeSchema),

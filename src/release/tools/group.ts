@@ -24,7 +24,7 @@ export function isGroupEnabled(): boolean {
 }
 
 /** Returns why the group cannot be enabled, or undefined. */
-export function groupObstacle(): string | undefined {
+export function groupBlocker(): string | undefined {
   if (sharesMachineAccounts()) return "a lab node shares its users and groups with the machine";
   if (findExecutable("sudo") === undefined) return "sudo is not installed";
   if (isOnReadOnlyMount(groupScriptPath)) return "/etc is read-only";
@@ -34,8 +34,8 @@ export function groupObstacle(): string | undefined {
 
 /** Creates the group if it is missing. */
 export function enableGroup(launcher: string): void {
-  const obstacle = groupObstacle();
-  if (obstacle !== undefined) throw new Error(`failed to enable the group ${trivetGroup}: ${obstacle}`);
+  const blocker = groupBlocker();
+  if (blocker !== undefined) throw new Error(`failed to enable the group ${trivetGroup}: ${blocker}`);
   runSync("groupadd", ["--system", "--force", trivetGroup]);
   write(
     sudoersPath,

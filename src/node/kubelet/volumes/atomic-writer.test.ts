@@ -25,14 +25,14 @@ test("an update swaps all files atomically and removes the old generation", asyn
   await rm(dir, { recursive: true });
 });
 
-const obstacles: Record<string, (path: string, outside: string) => unknown> = {
+const blockers: Record<string, (path: string, outside: string) => unknown> = {
   "a relative link": (path) => symlink("../outside", path),
   "an absolute link": (path, outside) => symlink(outside, path),
   "a FIFO": createFifo,
   "a directory": (path) => mkdir(join(path, "full"), { recursive: true }),
 };
 
-for (const [kind, create] of Object.entries(obstacles))
+for (const [kind, create] of Object.entries(blockers))
   test(`${kind} at one of the writer's paths is replaced, not followed`, async (t) => {
     const { inside, outside } = await createEscapeFixture(t);
     await writeFilesAtomically(inside, filesOf({ precious: "first" }), undefined);

@@ -39,7 +39,7 @@ export function* replaceOverruledPods(context: VolumeContext): Plan {
   for (const pod of context.localPods()) {
     const node = pod.spec.nodeName ?? "";
     const isLost = !status.current.includes(node) && isUnreachable(view.get(nodes, undefined, node));
-    if (isLost && fencingObstacleOf(view, node) !== undefined && isReplaceable(view, pod))
+    if (isLost && fencingBlockerOf(view, node) !== undefined && isReplaceable(view, pod))
       yield* replacePod(
         pod,
         "DeletionByPromotion",
@@ -75,13 +75,13 @@ function assess(context: VolumeContext, phase: ReplicationPhase): Omit<Condition
     hasFastFailover(view, persistentVolume) && pods.every((pod) => allowsFastFailover(view, pod));
   if (isFast && isFencingEnabled(view))
     return ready("Fast", "the pods move as soon as the primary has failed");
-  const obstacle = fencingObstacleOf(view, primary);
-  return obstacle === undefined
+  const blocker = fencingBlockerOf(view, primary);
+  return blocker === undefined
     ? ready("Fencing", "the pods move once a failed primary is fenced")
-    : blocked("NoFencing", `node "${primary}" cannot be fenced: ${obstacle}`);
+    : blocked("NoFencing", `node "${primary}" cannot be fenced: ${blocker}`);
 }
 
-function fencingObstacleOf(view: View, name: string): string | undefined {
+function fencingBlockerOf(view: View, name: string): string | undefined {
   if (!isFencingEnabled(view)) return 'the add-on is disabled; run "trivet enable fencing"';
   return unfencedNodes([view.get(nodes, undefined, name) ?? []].flat())[0]?.message;
 }

@@ -8,7 +8,7 @@ import * as resources from "#kube/kinds/resources.ts";
 import { fault } from "./check.ts";
 import type { AddonCheck, Cluster, Finding } from "./check.ts";
 
-export interface Obstacle extends Finding {
+export interface Blocker extends Finding {
   addon: string;
 }
 
@@ -18,11 +18,11 @@ export interface AddonChecks {
 }
 
 /** Returns a function that checks the enabled add-ons among `names`. Its argument is the local node's list. */
-export function createObstacleFinder(
+export function createBlockerFinder(
   context: AddonChecks,
   client: ApiClient,
   names: readonly string[],
-): (addons: readonly ListedAddon[]) => Promise<Obstacle[]> {
+): (addons: readonly ListedAddon[]) => Promise<Blocker[]> {
   const checks = new Map<string, Promise<AddonCheck | undefined>>(
     names.filter(isBuiltInAddon).map((name) => [name, context.addonCheck(name)]),
   );
@@ -33,13 +33,13 @@ export function createObstacleFinder(
       nodes: items.filter(isReadyTrivetNode),
       isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
     };
-    const obstacles: Obstacle[] = [];
+    const blockers: Blocker[] = [];
     for (const { name, trouble } of addons.filter((each) => each.enabled && names.includes(each.name))) {
       const check = await checks.get(name);
       const findings = trouble ? [fault(trouble)] : await findingsOf(check, cluster);
-      obstacles.push(...findings.map((each) => ({ addon: name, ...each })));
+      blockers.push(...findings.map((each) => ({ addon: name, ...each })));
     }
-    return obstacles;
+    return blockers;
   };
 }
 

@@ -21,7 +21,7 @@ export function requireRotatingNode(dataDir: string): void {
 }
 
 /** Never connects to `lostNode`. */
-export async function findObstacles(
+export async function findBlockers(
   dataDir: string,
   status: RotationStatus,
   lostNode: string | undefined,
@@ -45,19 +45,19 @@ export async function findObstacles(
       ),
     );
     const own = { name: identity.name, previous: new ReleaseStore(dataDir).read("previous") };
-    return selectObstacles(status, [own, ...inspected.flat()], lostNode);
+    return selectBlockers(status, [own, ...inspected.flat()], lostNode);
   } finally {
     await view.close?.();
   }
 }
 
 /** Returns one message for each node, except `lostNode`. */
-export function selectObstacles(
-  { obstacles }: Pick<RotationStatus, "obstacles">,
+export function selectBlockers(
+  { blockers }: Pick<RotationStatus, "blockers">,
   releases: readonly NodeRelease[],
   lostNode: string | undefined,
 ): string[] {
-  const byNode = new Map(obstacles.map(({ node, message }) => [node ?? message, message]));
+  const byNode = new Map(blockers.map(({ node, message }) => [node ?? message, message]));
   for (const { name, previous } of releases)
     if (previous !== undefined)
       byNode.set(

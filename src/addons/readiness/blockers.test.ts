@@ -6,7 +6,7 @@ import { portsAnnotation } from "#ingress/names.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { fencingCondition, fencingTaint } from "#kube/contracts/fencing.ts";
 import type { Node, Pod } from "#kube/kinds/resources.ts";
-import { createObstacleFinder } from "./obstacles.ts";
+import { createBlockerFinder } from "./blockers.ts";
 
 function node(name: string, fencing?: { status: string; reason?: string; message?: string }): Node {
   const conditions = [
@@ -34,7 +34,7 @@ function watchAddon(name: string, cluster: { nodes: Node[]; pods: Pod[] }) {
     sentPods.push(...items.map(({ metadata }) => metadata.name));
     return { items } as never;
   };
-  const find = createObstacleFinder(
+  const find = createBlockerFinder(
     { addonCheck: async (each) => addonParts[each]?.check?.() },
     { list } as ApiClient,
     [name],
@@ -87,7 +87,7 @@ test("a failing metrics API is reported with its add-on, and with the APIService
     };
     const checks = { addonCheck: async () => addonParts.metrics?.check?.() };
     const addons = [{ name: "metrics", description: "", enabled: true, running: true, trouble: "" }];
-    const found = await createObstacleFinder(checks, { list } as ApiClient, ["metrics"])(addons);
+    const found = await createBlockerFinder(checks, { list } as ApiClient, ["metrics"])(addons);
     assert.match(found.map(({ addon, kind, cause }) => `${addon} ${kind}: ${cause}`).join(), expected);
   }
 });

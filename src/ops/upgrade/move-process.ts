@@ -1,7 +1,7 @@
 /**
  * Runs a move: the step of `trivet upgrade` that restarts the local node on another release. The release runs on trial,
- * and is rolled back if the node or its pods become unhealthy. The mover is a detached process, so it survives both the
- * node's restart and the exit of the CLI. A "tree" is the directory of an unpacked release.
+ * and is rolled back if the node or its pods become unhealthy. The move runs in a detached process, which survives
+ * both the node's restart and the exit of the CLI. A "tree" is the directory of an unpacked release.
  */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
@@ -27,21 +27,21 @@ import { createRestarter } from "./restarter.ts";
 import { moveOutcomeSchema, moveSchema } from "./steps.ts";
 
 const outcomeName = "last-move.json";
-/** The IPC message with which the mover confirms its start. Its parent may run an earlier release. */
+/** The IPC message with which the process confirms its start. Its parent may run an earlier release. */
 const accepted = "";
 
-/** Resolves once the mover process has taken the lock and started. */
-export async function startMover(dataDir: string, move: Move): Promise<void> {
+/** Resolves once the move process has taken the lock and started. */
+export async function startMoveProcess(dataDir: string, move: Move): Promise<void> {
   const args = ["upgrade-move", JSON.stringify(move), "--data-dir", dataDir];
-  const mover = startModule(join(ownTree, "src/main/trivet.ts"), args, {
+  const child = startModule(join(ownTree, "src/main/trivet.ts"), args, {
     detached: true,
     stdio: "ignore",
     cwd: "/",
   });
-  const exited = once(mover, "disconnect").then(() => ["the upgrade process exited unexpectedly"]);
-  const [startError] = (await Promise.race([once(mover, "message"), exited])) as [string];
-  if (mover.connected) mover.disconnect();
-  mover.unref();
+  const exited = once(child, "disconnect").then(() => ["the upgrade process exited unexpectedly"]);
+  const [startError] = (await Promise.race([once(child, "message"), exited])) as [string];
+  if (child.connected) child.disconnect();
+  child.unref();
   if (startError !== accepted) throw new Error(startError);
 }
 
@@ -50,7 +50,7 @@ export function readLastMove(releases: ReleaseStore): MoveOutcome | undefined {
   return text === undefined ? undefined : parseJson(moveOutcomeSchema, text, outcomeName);
 }
 
-export async function runMover(launcher: string, dataDir: string, json: string): Promise<void> {
+export async function runMoveProcess(launcher: string, dataDir: string, json: string): Promise<void> {
   const move = parseJson(moveSchema, json, "the move");
   const { releases } = readLocalReleases(launcher, dataDir);
   const startError = await acquireLock(releases, "move").then(() => undefined, errorMessage);
