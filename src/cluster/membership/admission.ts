@@ -106,7 +106,10 @@ export async function admitNode(options: AdmissionOptions, request: JoinRequest)
   }
 }
 
-async function admitAsRole(options: AdmissionOptions, request: JoinRequest): Promise<JoinResponse> {
+async function admitAsRole(
+  options: AdmissionOptions,
+  request: JoinRequest,
+): Promise<Omit<JoinResponse, "timeMs">> {
   const { authorities, settings } = options;
   const endpoints = await options.nodes.apiEndpoints();
   const { name, address, certificateRequest = "" } = request;

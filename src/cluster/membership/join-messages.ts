@@ -40,7 +40,7 @@ export type JoinRequest = v.InferOutput<typeof joinRequestSchema>;
 
 export const joinResponseSchema = v.object({
   /** The current time on the admitting node. */
-  timeMs: v.exactOptional(v.number()),
+  timeMs: v.number(),
   settings: clusterSettingsSchema,
   endpoints: v.array(v.string()),
   controlPlane: v.exactOptional(

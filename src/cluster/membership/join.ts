@@ -79,7 +79,7 @@ export async function joinVerifiedCluster(
   const { endpoint } = target;
   const { response, request, csr, device } = await requestAdmission(node, target, { role, version });
   const admission = validate(joinResponseSchema, response, "the join response");
-  const warning = clockOffsetWarning(Date.now(), admission.timeMs ?? Date.now());
+  const warning = clockOffsetWarning(Date.now(), admission.timeMs);
   if (warning !== undefined) node.warn?.(warning);
   const identity: NodeIdentity = {
     ...identityOf(node, admission.settings),

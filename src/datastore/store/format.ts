@@ -17,9 +17,6 @@ export interface FormatRange {
  */
 export const supportedFormats: FormatRange = { min: 4, max: 5 };
 
-/** The first format that allows encryption. An older API server would try to parse an encrypted value as an object. */
-export const encryptionFormat = 5;
-
 /** Throws FatalError "unsupported" if `found` is newer than the supported formats. */
 export function checkFormat(found: number, formats: FormatRange, subject: string): void {
   if (found <= formats.max) return;

@@ -1,6 +1,6 @@
 /**
- * Adds a checksum, the seal, to JSON objects that older releases also write. Those releases keep unknown fields when they
- * rewrite an object, but not the final newline. A seal therefore counts only if that newline follows it.
+ * Adds a checksum, the seal, to JSON objects that the datastore stores. A writer without seals keeps unknown fields when
+ * it rewrites an object, but not the final newline. A seal therefore counts only if that newline follows it.
  */
 
 import { crc32 } from "node:zlib";

@@ -73,7 +73,7 @@ export async function takeManualBackup(
 
 async function backUpOtherNodes(
   dataDir: string,
-  request: TakeRequest,
+  request: Omit<TakeRequest, "id">,
   report: (detail: string) => void,
 ): Promise<void> {
   const { node, highAvailability } = await readStatus(dataDir);
@@ -91,7 +91,7 @@ async function backUpOtherNodes(
 
 async function requestBackup(
   dataDir: string,
-  request: TakeRequest,
+  request: Omit<TakeRequest, "id">,
   report: (detail: string) => void,
   endpoints?: string[],
 ): Promise<ManualBackup> {

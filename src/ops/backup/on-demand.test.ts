@@ -30,7 +30,7 @@ test("the route requires an administrator, and rejects invalid policies and requ
     { destination: { type: "directory", path: "x" } },
   ])
     assert.equal((await send("PUT", path, { ...defaultPolicy, ...invalid })).status, 400);
-  for (const invalid of [null, {}, { label: "../x" }])
+  for (const invalid of [null, {}, { label: "x" }, { label: "../x", id: "1" }])
     assert.equal((await send("POST", path, invalid)).status, 400);
   assert.equal(backups.status().backups, undefined);
 });

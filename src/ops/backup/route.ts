@@ -24,10 +24,10 @@ const takeRequestSchema = v.object({
   /** Overrides the policy. */
   volumes: v.optional(v.boolean()),
   /**
-   * With an ID, the response may be a progress report, and the client repeats the request. A backup can take longer than
-   * the API server's request timeout.
+   * The response may be a progress report, and the client then repeats the request with the same ID. A backup can take
+   * longer than the API server's request timeout.
    */
-  id: v.exactOptional(v.string()),
+  id: v.string(),
 });
 export type TakeRequest = v.InferOutput<typeof takeRequestSchema>;
 
@@ -37,8 +37,7 @@ export async function handleBackupRequest(
 ): Promise<PolicyResponse | BackupResult | { progress: string }> {
   if (request.method === "POST") {
     const { label, copyOfMs, volumes, id } = parseBody(request, takeRequestSchema, validateRequest);
-    const take = (): Promise<BackupResult> => controller.takeNow(label, copyOfMs, volumes);
-    return id === undefined ? take() : controller.poll(id, take);
+    return controller.poll(id, () => controller.takeNow(label, copyOfMs, volumes));
   }
   if (request.method === "PUT") await controller.setPolicy(parseBody(request, policySchema, validatePolicy));
   else if (request.method !== "GET") throw new StatusError("MethodNotAllowed", "use GET, PUT or POST");

@@ -268,8 +268,7 @@ export class VolumeCluster {
       const call = subresource.split("/").at(-1)!;
       // The real free space differs between runs.
       if (call === "room") return { state: "done", result: 2 ** 30 } as never;
-      if (call === "untrash" && this.#unguarded === "trash")
-        throw new StatusError("NotFound", "unknown storage call");
+      if (call === "untrash" && this.#unguarded === "trash") return { state: "done", result: null } as never;
       return (await schedule(() =>
         new StorageCallHandler(this.store, this.#clock).handle(call, body),
       )) as never;

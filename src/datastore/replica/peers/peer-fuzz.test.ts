@@ -148,7 +148,7 @@ const frames: Record<Frame["type"], Frame[]> = {
         failuresToQuorumLoss: 0,
         format: 5,
         cluster,
-        members: [{ id, role: "voter", online: true, lagEntries: 0 }],
+        members: [{ id, role: "voter", online: true, lagEntries: 0, replicating: true, mayFail: false }],
       }),
     },
   ],
