@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
+import { configMaps, customResourceDefinitions } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { startMirror } from "#release/tools/mirror.test-support.ts";
 import { cliTools } from "../../scripts/test-programs/clients.ts";
@@ -144,7 +145,7 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
     await trivet("disable one");
     assert.equal(await read(".metadata.uid"), uid);
 
-    await kubectl.ok(["delete", "crd", name]);
+    await kubectl.api.delete(customResourceDefinitions, name);
     assert.match(await trivet("enable ./one"), /add CustomResourceDefinition offers/);
     assert.match(await trivet("enable ./two"), /use CustomResourceDefinition offers/);
     await trivet("disable one");
@@ -167,7 +168,7 @@ test(
     await lab.do("kill", leader);
     await lab.leader([leader]);
     lab.useApiServer(other);
-    await lab.kubectl.ok(["delete", "configmap", "a", "-n", "kept"]);
+    await lab.api.delete(configMaps, "kept/a");
     await waitFor("the repair", () => lab.kubectl.ok(["get", "configmap", "a", "-n", "kept"]));
     assert.ok((await lab.status(other)).addons.enabled.includes("kept"));
     await trivet(other, "disable", "kept");

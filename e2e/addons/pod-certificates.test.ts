@@ -4,6 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { pods } from "#kube/kinds/resources.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { dockerArchive } from "#node/kubelet/images/docker-archive.ts";
@@ -48,7 +49,8 @@ describe("pod certificates", { skip }, () => {
     await trivet("enable", "pod-certificates");
     await kubectl.waitForServiceAccount();
     await kubectl.ok(["apply", "-f", "-"], block("yaml"));
-    await kubectl.ok(["wait", "--for=condition=Ready", "--timeout=180s", "pod/server", "pod/client"]);
+    await kubectl.api.waitForReadyPod("server");
+    await kubectl.api.waitForReadyPod("client");
     await waitFor("the server", () => isGreeted());
   });
 
@@ -91,7 +93,7 @@ describe("pod certificates", { skip }, () => {
     const bundle = await readBundle();
     await trivet("disable", "pod-certificates");
     assert.ok(await isGreeted());
-    await kubectl.ok(["delete", "pod", "client", "--now"]);
+    await kubectl.api.delete(pods, "client", { gracePeriodSeconds: 1 });
     await kubectl.ok(["apply", "-f", "-"], block("yaml"));
     await trivet("enable", "pod-certificates");
     await waitFor("the new client", () => isGreeted());

@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { customResourceDefinitions, deployments, namespaces } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { CoreV1Api, CustomObjectsApi, KubeConfig, Watch } from "@kubernetes/client-node";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -88,7 +89,7 @@ describe("extensions", { skip: hasKubectl ? false : needs.debianPackages }, () =
       configuration("ValidatingWebhookConfiguration", "validate"),
     );
     await kubectl.ok(["create", "-f", "-"], JSON.stringify(certificateCrd()));
-    await kubectl.ok(["wait", "--for=condition=Established", `crd/certificates.${group}`]);
+    await kubectl.api.waitForCondition(customResourceDefinitions, `certificates.${group}`, "Established");
 
     const certificate = (name: string, dnsNames: string[]): string =>
       JSON.stringify({
@@ -134,7 +135,7 @@ describe("extensions", { skip: hasKubectl ? false : needs.debianPackages }, () =
     hook.close();
     const stuck = await kubectl.run(["delete", "certificate", "left"]);
     assert.match(stuck.stderr, /failed calling webhook/);
-    await kubectl.ok(["delete", "crd", `certificates.${group}`, "--timeout=180s"]);
+    await kubectl.api.delete(customResourceDefinitions, `certificates.${group}`);
     await kubectl.ok(["delete", "mutatingwebhookconfiguration,validatingwebhookconfiguration", "operator"]);
   });
 
@@ -190,7 +191,7 @@ describe("extensions", { skip: hasKubectl ? false : needs.debianPackages }, () =
       },
     );
     await waitFor("a queue of 12 at 4 each makes 3 replicas", async () => {
-      const { spec } = await kubectl.json<{ spec: { replicas: number } }>(["get", "deployment", "worker"]);
+      const { spec } = await kubectl.api.get(deployments, "worker");
       return spec.replicas === 3;
     });
 
@@ -199,11 +200,11 @@ describe("extensions", { skip: hasKubectl ? false : needs.debianPackages }, () =
     await kubectl.ok(["wait", "--for=condition=Available=False", "--timeout=180s", sample]);
     const unavailable = await kubectl.run(["get", "flavors.v1.sample.example.com"]);
     assert.match(unavailable.stderr, /the server is currently unable to handle the request/);
-    await kubectl.ok(["delete", "namespace", "short-lived", "--wait=false"]);
+    await kubectl.api.delete(namespaces, "short-lived", { wait: false });
     const failure = "--for=condition=NamespaceDeletionDiscoveryFailure";
     await kubectl.ok(["wait", failure, "namespace/short-lived", "--timeout=180s"]);
     extension.isBroken = false;
-    await kubectl.ok(["wait", "--for=delete", "namespace/short-lived", "--timeout=180s"]);
+    await kubectl.api.waitForDeletion(namespaces, "short-lived");
     await kubectl.ok(["delete", sample, metrics]);
   });
 });

@@ -5,6 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { customResourceDefinitions } from "#kube/kinds/resources.ts";
 import { desktopViewport } from "./browser.ts";
 import type { DashboardFixture } from "./fixture.ts";
 import { object, podSpec } from "./shop.ts";
@@ -21,7 +22,7 @@ export function browsingCases(fixture: DashboardFixture): void {
       accessModes: ["ReadWriteOnce"],
       resources: { requests: { storage: "1Gi" } },
     };
-    await kubectl.apply(
+    await kubectl.api.apply(
       object("v1", "Pod", "huge", { spec: podSpec("true", { resources: { requests: { cpu: "999" } } }) }),
       object("v1", "Pod", "typo", { spec: podSpec("true", { image: "ngnix", imagePullPolicy: "Never" }) }),
       object("v1", "PersistentVolumeClaim", "data", { spec: claim }),
@@ -49,7 +50,7 @@ export function browsingCases(fixture: DashboardFixture): void {
     const name = "checkout-with-a-name-as-long-as-those-of-charts";
     // Nothing listens on this port.
     const image = "127.0.0.1:1/a-team/a-project/an-application-with-a-long-name:1.2.3";
-    await kubectl.apply(
+    await kubectl.api.apply(
       object("v1", "Pod", name, { spec: podSpec("echo no database; exit 3") }),
       object("v1", "Pod", "unpulled", { spec: podSpec("true", { image }) }),
     );
@@ -77,7 +78,7 @@ export function browsingCases(fixture: DashboardFixture): void {
       schema: { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } },
       additionalPrinterColumns: [{ name: "Price", type: "integer", jsonPath: ".price" }],
     };
-    await kubectl.apply(
+    await kubectl.api.apply(
       object("apiextensions.k8s.io/v1", "CustomResourceDefinition", "teas.example.com", {
         spec: {
           group: "example.com",
@@ -87,14 +88,14 @@ export function browsingCases(fixture: DashboardFixture): void {
         },
       }),
     );
-    await kubectl.ok(["wait", "--for=condition=Established", "crd/teas.example.com"]);
+    await kubectl.api.waitForCondition(customResourceDefinitions, "teas.example.com", "Established");
     await alice.go("kinds");
     await page.getByRole("main").getByRole("link", { name: "Teas" }).waitFor();
     await alice.inspect("kinds");
     await page.getByRole("main").getByRole("link", { name: "Teas" }).click();
     await alice.sees("No resources found.");
     const tea = (name: string, price: number) => object("example.com/v1", "Tea", name, { price });
-    await kubectl.apply(tea("assam", 100), tea("sencha", 9), tea(longName, 20));
+    await kubectl.api.apply(tea("assam", 100), tea("sencha", 9), tea(longName, 20));
     await alice.sees(longName);
     await alice.press("Price");
     const names = page.locator("tbody a");
@@ -116,7 +117,7 @@ export function browsingCases(fixture: DashboardFixture): void {
 
     const uid = await fixture.shop("get tea sencha -o jsonpath={.metadata.uid}");
     const ownerReferences = [{ apiVersion: "example.com/v1", kind: "Tea", name: "sencha", uid }];
-    await kubectl.apply({
+    await kubectl.api.apply({
       apiVersion: "v1",
       kind: "Secret",
       metadata: { name: "recipe", namespace: "shop", ownerReferences },
@@ -219,7 +220,7 @@ export function browsingCases(fixture: DashboardFixture): void {
     await alice.page.route(/moved:9090/, (route) =>
       route.fulfill({ status: 307, headers: { location: "/version" } }),
     );
-    await kubectl.apply(
+    await kubectl.api.apply(
       ...["locked", "moved", "prometheus"].map((name) => ({
         apiVersion: "v1",
         kind: "Service",

@@ -23,7 +23,7 @@ export function containerCases(fixture: DashboardFixture): void {
     const once = podSpec("test -e /mark/it && exec sleep 3600; touch /mark/it; echo last words; exit 3", {
       volumeMounts: [{ name: "mark", mountPath: "/mark" }],
     });
-    await kubectl.apply(
+    await kubectl.api.apply(
       object("v1", "Pod", "once", { spec: { ...once, volumes: [{ name: "mark", emptyDir: {} }] } }),
     );
     await alice.go("object/deployments.apps/shop/web/logs");
@@ -118,7 +118,7 @@ export function containerCases(fixture: DashboardFixture): void {
     const { alice, kubectl } = fixture;
     const flood =
       "until test -e /dev/shm/go; do echo waiting; sleep 1; done; yes $(printf %0500d 0) | head -n 100000; while sleep 1; do echo the end; done";
-    await kubectl.apply(object("v1", "Pod", "flood", { spec: podSpec(flood) }));
+    await kubectl.api.apply(object("v1", "Pod", "flood", { spec: podSpec(flood) }));
     await alice.go("object/pods/shop/flood/logs");
     await alice.sees("waiting");
     await fixture.shop("exec flood -- touch /dev/shm/go");

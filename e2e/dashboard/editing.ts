@@ -42,7 +42,7 @@ export function editingCases(fixture: DashboardFixture): void {
     const { alice, kubectl } = fixture;
     const waiting = { ...podSpec("true"), schedulerName: "nobody" };
     const jobTemplate = { spec: { template: { spec: { ...waiting, restartPolicy: "Never" } } } };
-    await kubectl.apply(
+    await kubectl.api.apply(
       deployment("idle", 0, waiting),
       object("batch/v1", "CronJob", "report", { spec: { schedule: "@yearly", jobTemplate } }),
     );
@@ -82,7 +82,7 @@ export function editingCases(fixture: DashboardFixture): void {
   test("a StatefulSet is rolled back, a node is cordoned, and the server's warnings are shown", async () => {
     const { alice, kubectl } = fixture;
     const { spec } = deployment("db", 0, podSpec("true")) as { spec: object };
-    await kubectl.apply(object("apps/v1", "StatefulSet", "db", { spec }));
+    await kubectl.api.apply(object("apps/v1", "StatefulSet", "db", { spec }));
     await waitForOutput("get statefulset db -o jsonpath={.status.observedGeneration}", "1");
     await fixture.shop("set env statefulset/db A=b");
     await waitForOutput("get statefulset db -o jsonpath={.status.observedGeneration}", "2");

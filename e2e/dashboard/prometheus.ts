@@ -41,7 +41,7 @@ export function prometheusCases(fixture: DashboardFixture): void {
     });
     // Prometheus runs on the host, so a hostNetwork pod provides the endpoint of its Service.
     const metadata = { name: "real", namespace: "shop", labels: { "app.kubernetes.io/name": "prometheus" } };
-    await kubectl.apply(
+    await kubectl.api.apply(
       deployment("prometheus", 1, { ...podSpec("sleep 3600"), hostNetwork: true }),
       object("v1", "Service", "real", {
         metadata,

@@ -1,5 +1,6 @@
 /** Deploys "shop", the sample application of the dashboard tests, and the administrator account "alice". */
 import assert from "node:assert/strict";
+import { deployments } from "#kube/kinds/resources.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import type { Kubectl } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
@@ -42,7 +43,7 @@ export async function deployShop(kubectl: Kubectl, replicas: number): Promise<vo
     volumeMounts: [{ name: "site", mountPath: "/site" }],
   };
   const backend = { service: { name: "web", port: { number: 80 } } };
-  await kubectl.apply(
+  await kubectl.api.apply(
     { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
     object("v1", "ServiceAccount", "alice"),
     object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "alice", {
@@ -61,7 +62,7 @@ export async function deployShop(kubectl: Kubectl, replicas: number): Promise<vo
     }),
     object("networking.k8s.io/v1", "Ingress", "shop", { spec: { defaultBackend: backend } }),
   );
-  await kubectl.ok(["-n", namespace, "rollout", "status", "deployment/web", "--timeout=180s"]);
+  await kubectl.api.waitForRollout(deployments, `${namespace}/web`);
 }
 
 export async function tokenOf(

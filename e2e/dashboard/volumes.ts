@@ -13,13 +13,13 @@ const crd = "crd/replicatedvolumes.storage.trivet.dev";
 export function volumeCases(fixture: DashboardFixture): void {
   test("shows a degraded replicated volume, as status and the metrics do", async (t) => {
     const { kubectl } = fixture;
-    await kubectl.apply(replicatedVolumeCrd());
+    await kubectl.api.apply(replicatedVolumeCrd());
     t.after(() => kubectl.ok(["delete", crd]));
     await kubectl.ok(["wait", "--for=condition=Established", crd]);
     const primary = await kubectl.ok(["get", "nodes", "-o", "jsonpath={.items[0].metadata.name}"]);
-    const { id } = JSON.parse(await kubectl.ok(["get", "--raw", datastoreIdPath])) as { id: string };
+    const { id } = JSON.parse(await kubectl.api.text(datastoreIdPath)) as { id: string };
     const { status, ...volume } = replicatedVolume("db", { primary, current: [primary], datastoreId: id });
-    await kubectl.apply({ apiVersion: "storage.trivet.dev/v1", kind: "ReplicatedVolume", ...volume });
+    await kubectl.api.apply({ apiVersion: "storage.trivet.dev/v1", kind: "ReplicatedVolume", ...volume });
     await kubectl.ok([
       "patch",
       "rv/db",
@@ -36,9 +36,6 @@ export function volumeCases(fixture: DashboardFixture): void {
     await visitor.page.getByText("replicated volumes healthy").click();
     await visitor.sees("Degraded", "td");
     assert.match((await fixture.trivet("status")).stdout, /replicated volumes: 1 degraded/);
-    assert.match(
-      await kubectl.ok(["get", "--raw", "/metrics/controllers"]),
-      /volume="db",phase="Degraded"\} 1/,
-    );
+    assert.match(await kubectl.api.text("/metrics/controllers"), /volume="db",phase="Degraded"\} 1/);
   });
 }

@@ -8,6 +8,7 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { configMaps } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
@@ -113,7 +114,7 @@ describe("nodes with an external etcd", { skip }, () => {
 
   test("undelete works on any node", async () => {
     await lab.kubectl.ok(["create", "configmap", "colours", "--from-literal=sky=blue"]);
-    await lab.kubectl.ok(["delete", "configmap", "colours"]);
+    await lab.api.delete(configMaps, "colours");
     const { code, stderr } = await lab.exec("n2", "undelete", "cm/colours", "--yes");
     assert.equal(code, 0, stderr);
     assert.equal(await lab.kubectl.ok(["get", "cm/colours", "-o", "jsonpath={.data.sky}"]), "blue");

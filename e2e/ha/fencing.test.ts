@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { nodes, statefulSets } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { processesOf } from "#lab/cgroups.ts";
@@ -39,11 +40,11 @@ test(
       ["n1", "n2"].filter((host) => processesOf(id, host).some((pid) => programName(pid) === name)).join();
     const taints = () => lab.kubectl.ok(["get", "node", "n2", "-o", "jsonpath={.spec.taints[*].key}"]);
     await lab.kubectl.ok(["cordon", "n1"]);
-    await lab.kubectl.apply(statefulSet("db"), statefulSet("pinned", { "kubernetes.io/hostname": "n2" }));
+    await lab.api.apply(statefulSet("db"), statefulSet("pinned", { "kubernetes.io/hostname": "n2" }));
     await waitFor("both pods", () => hostsOf("db") === "n2" && hostsOf("pinned") === "n2");
     await lab.kubectl.ok(["uncordon", "n1"]);
     assert.equal((await lab.exec("n1", "enable", "fencing")).code, 0);
-    await lab.kubectl.ok(["wait", "node", "--all", "--for=condition=FencingReady", "--timeout=180s"]);
+    await lab.api.waitForAll(nodes, "FencingReady");
 
     const locations = ["n2"];
     const sampler = setInterval(() => {
@@ -72,8 +73,9 @@ test(
     const lab = await TestLab.up(1, 1);
     const placement = () => lab.kubectl.ok(["get", "pods", "-o", "jsonpath={.items[*].spec.nodeName}"]);
     await lab.kubectl.ok(["cordon", "n1"]);
-    await lab.kubectl.apply(statefulSet("db"), statefulSet("pinned", { "kubernetes.io/hostname": "n2" }));
-    await lab.kubectl.ok(["rollout", "status", "statefulset/db", "statefulset/pinned"]);
+    await lab.api.apply(statefulSet("db"), statefulSet("pinned", { "kubernetes.io/hostname": "n2" }));
+    await lab.api.waitForRollout(statefulSets, "db");
+    await lab.api.waitForRollout(statefulSets, "pinned");
     await lab.kubectl.ok(["uncordon", "n1"]);
     assert.equal((await lab.exec("n1", "enable", "fencing")).code, 0);
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import { configMaps } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { hasKubectl, Kubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
@@ -43,9 +44,8 @@ describe("recovery", { skip }, () => {
     assert.match(cut.stderr, /truncated after \d+ bytes/);
     // The failed restore did not disturb the running node.
     assert.equal((await lab.status("n2")).ready, true);
-    oldResourceVersion = JSON.parse(await lab.kubectl.ok(["get", "--raw", "/api/v1/configmaps"])).metadata
-      .resourceVersion;
-    await lab.kubectl.ok(["delete", "configmap", "kept"]);
+    oldResourceVersion = JSON.parse(await lab.api.text("/api/v1/configmaps")).metadata.resourceVersion;
+    await lab.api.delete(configMaps, "kept");
     await lab.kubectl.ok(["create", "configmap", "later", "--from-literal=a=2"]);
     await lab.do("start", "n3");
     await waitFor("three voters", async () => (await online(lab, "n1")) === 3 || undefined);

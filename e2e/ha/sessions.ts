@@ -25,9 +25,9 @@ const containers = [
 export async function checkPodStreams(t: TestContext, kubeconfig: string): Promise<void> {
   const kubectl = new Kubectl(kubeconfig);
   const spec = { terminationGracePeriodSeconds: 1, containers };
-  await kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name: "sessions" }, spec });
+  await kubectl.api.apply({ apiVersion: "v1", kind: "Pod", metadata: { name: "sessions" }, spec });
   t.after(() => kubectl.ok(["delete", "pod/sessions", "--wait=false"]));
-  await kubectl.ok(["wait", "--for=condition=Ready", "pod/sessions", "--timeout=180s"]);
+  await kubectl.api.waitForReadyPod("sessions");
   const open = (target: string, protocol: string) => openSession(t, kubeconfig, target, protocol);
   const exec = (script: string) =>
     `exec?container=echo&stdout=1&stderr=1&command=sh&command=-c&command=${encodeURIComponent(script)}`;

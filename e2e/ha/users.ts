@@ -47,8 +47,8 @@ export async function checkUsers(t: TestContext, lab: TestLab): Promise<void> {
     { name: "main", image: demoImage, command: ["sh", "-c", "echo alive; exec sleep 1000"] },
   ];
   const spec = { nodeName: "n2", terminationGracePeriodSeconds: 1, containers };
-  await alice.apply({ apiVersion: "v1", kind: "Pod", metadata: { name: "web" }, spec });
-  await alice.ok(["wait", "--for=condition=Ready", "pod/web", "--timeout=180s"]);
+  await alice.api.apply({ apiVersion: "v1", kind: "Pod", metadata: { name: "web" }, spec });
+  await alice.api.waitForReadyPod("web");
 
   await t.test("a user is limited to their namespace, and is known by name", async () => {
     assert.match((await alice.run(["get", "secrets", "-A"])).stderr, /User "alice" cannot list/);

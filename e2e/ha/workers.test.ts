@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import assert from "node:assert/strict";
+import { nodes, services } from "#kube/kinds/resources.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
@@ -27,15 +28,15 @@ describe("a worker", { skip }, () => {
   let lab: TestLab;
   before(async () => {
     lab = await TestLab.up(3, 1);
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", `node/${worker}`, "--timeout=180s"], undefined);
+    await lab.api.waitForCondition(nodes, worker, "Ready");
     const service = {
       apiVersion: "v1",
       kind: "Service",
       metadata: { name: "web" },
       spec: { selector: { app: "web" }, ports: [{ port: 80, targetPort: 8080 }] },
     };
-    await lab.kubectl.apply(pod("first"), service);
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod/first", "--timeout=180s"]);
+    await lab.api.apply(pod("first"), service);
+    await lab.api.waitForReadyPod("first");
   });
   after(async () => {
     await TestLab.down();
@@ -53,14 +54,14 @@ describe("a worker", { skip }, () => {
     const { address } = lab.node(worker);
     const ports = [8099, 10_250].map((port) => ({ name: `p${port}`, port, targetPort: 8080 }));
     const spec = { selector: { app: "web" }, externalIPs: [address], ports };
-    await lab.kubectl.apply({ apiVersion: "v1", kind: "Service", metadata: { name: "external" }, spec });
+    await lab.api.apply({ apiVersion: "v1", kind: "Service", metadata: { name: "external" }, spec });
     const get = () => lab.do("exec", "n1", "--", "curl", "-s", "-m", "2", `http://${address}:8099/`);
     assert.match(await waitFor("the external address", get), /first/);
     const report =
       /and 3 more\) does not apply all Services: default\/external: \S+ port 10250\/tcp is ignored/;
     await waitFor("all nodes to report it", async () => report.test((await lab.exec("n1", "status")).stdout));
     assert.match(await lab.kubectl.ok(["exec", "first", "--", "echo", "reached"]), /reached/);
-    await lab.kubectl.ok(["delete", "service", "external"]);
+    await lab.api.delete(services, "external");
     await waitFor(
       "the conditions to be removed",
       async () => !/ServiceProblem/.test(await lab.kubectl.ok(["get", "nodes", "-o", "json"])),
@@ -74,20 +75,20 @@ describe("a worker", { skip }, () => {
   });
 
   test("stays Ready when its control-plane node is killed", async (t) => {
-    const { resourceVersion } = (await lab.kubectl.json<Node>(["get", "node", worker])).metadata;
+    const { resourceVersion } = (await lab.api.get(nodes, worker)).metadata;
     // n1 is the first endpoint that the worker tries.
     await lab.do("kill", "n1");
     lab.useApiServer("n2");
     const killedAtMs = Date.now();
     await lab.leader(["n1"]);
-    await lab.kubectl.apply(pod("second"));
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod/second", "--timeout=180s"]);
+    await lab.api.apply(pod("second"));
+    await lab.api.waitForReadyPod("second");
     t.diagnostic(`a new pod runs on the worker ${Date.now() - killedAtMs} ms after the kill`);
     // Once n1 is declared dead, a worker that had been silent for as long would be too.
-    await lab.kubectl.ok(["wait", "--for=condition=Ready=Unknown", "node/n1", "--timeout=180s"]);
+    await lab.api.waitForCondition(nodes, "n1", "Ready", "Unknown");
     await lab.kubectl.ok(["label", "node", worker, "end-of-history=true"]);
     const watch = `watch=1&timeoutSeconds=3&fieldSelector=metadata.name=${worker}&resourceVersion=${resourceVersion}`;
-    const events = (await lab.kubectl.ok(["get", "--raw", `/api/v1/nodes?${watch}`])).trim().split("\n");
+    const events = (await lab.api.text(`/api/v1/nodes?${watch}`)).trim().split("\n");
     const history = events.map((line) => (JSON.parse(line) as { object: Node }).object);
     assert.equal(history.at(-1)?.metadata.labels?.["end-of-history"], "true");
     for (const { status, spec } of history) {

@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import * as resources from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { createClient } from "#kube/client/client.ts";
@@ -51,7 +52,7 @@ describe("workloads on three nodes", { skip }, () => {
 
   before(async () => {
     lab = await TestLab.up(3);
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "nodes", "--all", "--timeout=180s"]);
+    await lab.api.waitForAll(resources.nodes, "Ready");
   });
   after(async () => {
     await TestLab.down();
@@ -81,7 +82,7 @@ describe("workloads on three nodes", { skip }, () => {
 
   test("an indexed Job and a ReplicationController run their pods, and a CronJob is created", async () => {
     const run = (command: string): object => ({ command: ["sh", "-c", command] });
-    await lab.kubectl.apply(
+    await lab.api.apply(
       workload("batch/v1", "CronJob", "tick", {
         schedule: "* * * * *",
         jobTemplate: { spec: { template: template("tick", run("true"), { restartPolicy: "Never" }) } },
@@ -99,7 +100,7 @@ describe("workloads on three nodes", { skip }, () => {
         template: template("classic"),
       }),
     );
-    await lab.kubectl.ok(["wait", "--for=condition=Failed", "job/indexed", "--timeout=180s"]);
+    await lab.api.waitForCondition(resources.jobs, "indexed", "Failed");
     assert.equal(await field("job", "indexed", ".status.completedIndexes"), "0,2");
     assert.equal(await field("job", "indexed", ".status.failedIndexes"), "1");
     await waitFor("two replicas", async () => {
@@ -118,7 +119,7 @@ describe("workloads on three nodes", { skip }, () => {
     const pods = template("many", {}, { nodeSelector: { nowhere: "true" } });
     for (const namespace of names) {
       const metadata = { name: "many", namespace };
-      await lab.kubectl.apply(
+      await lab.api.apply(
         { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
         { apiVersion: "v1", kind: "ResourceQuota", metadata, spec: { hard: { pods: "2" } } },
         {
@@ -135,7 +136,7 @@ describe("workloads on three nodes", { skip }, () => {
       assert.deepEqual([...new Set(events.match(/^\S+(?=.*exceeded quota)/gm))], names, events);
       return true;
     });
-    await lab.kubectl.ok(["wait", "--for=condition=ReplicaFailure", "-n", names[0]!, "deployment/many"]);
+    await lab.api.waitForCondition(resources.deployments, `${names[0]!}/many`, "ReplicaFailure");
     const where = await lab.kubectl.ok([
       "get",
       "pods",
@@ -154,8 +155,8 @@ describe("workloads on three nodes", { skip }, () => {
 
   test("a StatefulSet is updated and rolled back in order, with a partition in between", async () => {
     const set = { replicas: 2, serviceName: "db", selector: selector("db"), template: template("db") };
-    await lab.kubectl.apply(workload("apps/v1", "StatefulSet", "db", set));
-    await lab.kubectl.ok(["rollout", "status", "statefulset/db", "--timeout=180s"]);
+    await lab.api.apply(workload("apps/v1", "StatefulSet", "db", set));
+    await lab.api.waitForRollout(resources.statefulSets, "db");
     const partition = (at: number): object => ({
       spec: { updateStrategy: { rollingUpdate: { partition: at } } },
     });
@@ -163,28 +164,28 @@ describe("workloads on three nodes", { skip }, () => {
     await setRevision("statefulset", "db", "2");
     await waitFor("the upper half is new", async () => (await revisions("db")) === "12");
     await lab.kubectl.ok(["patch", "statefulset", "db", "-p", JSON.stringify(partition(0))]);
-    await lab.kubectl.ok(["rollout", "status", "statefulset/db", "--timeout=180s"]);
+    await lab.api.waitForRollout(resources.statefulSets, "db");
     assert.equal(await revisions("db"), "22");
     await lab.kubectl.ok(["rollout", "undo", "statefulset/db"]);
-    await lab.kubectl.ok(["rollout", "status", "statefulset/db", "--timeout=180s"]);
+    await lab.api.waitForRollout(resources.statefulSets, "db");
     assert.equal(await revisions("db"), "11");
   });
 
   test("a DaemonSet is updated and rolled back, node by node", async () => {
     const set = { selector: selector("log"), template: template("log") };
-    await lab.kubectl.apply(workload("apps/v1", "DaemonSet", "log", set));
-    await lab.kubectl.ok(["rollout", "status", "daemonset/log", "--timeout=180s"]);
+    await lab.api.apply(workload("apps/v1", "DaemonSet", "log", set));
+    await lab.api.waitForRollout(resources.daemonSets, "log");
     await setRevision("daemonset", "log", "2");
-    await lab.kubectl.ok(["rollout", "status", "daemonset/log", "--timeout=180s"]);
+    await lab.api.waitForRollout(resources.daemonSets, "log");
     assert.equal(await revisions("log"), "222");
     await lab.kubectl.ok(["rollout", "undo", "daemonset/log"]);
-    await lab.kubectl.ok(["rollout", "status", "daemonset/log", "--timeout=180s"]);
+    await lab.api.waitForRollout(resources.daemonSets, "log");
     assert.equal(await revisions("log"), "111");
   });
 
   test("when a node fails, Deployment and Job pods move, a StatefulSet pod waits for a forced deletion, and a DaemonSet pod returns with the node", async () => {
     const spread = { topologySpreadConstraints: [{ ...perNode, labelSelector: selector("web") }] };
-    await lab.kubectl.apply(
+    await lab.api.apply(
       workload("apps/v1", "Deployment", "web", {
         replicas: 3,
         selector: selector("web"),
@@ -194,8 +195,8 @@ describe("workloads on three nodes", { skip }, () => {
         template: template("long", forever, { restartPolicy: "Never" }),
       }),
     );
-    await lab.kubectl.ok(["rollout", "status", "deployment/web", "--timeout=180s"]);
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "-l", "app=long", "--timeout=180s"]);
+    await lab.api.waitForRollout(resources.deployments, "web");
+    await lab.api.waitForAll(resources.pods, "Ready", { labelSelector: "app=long" });
     const [first] = JSON.parse(
       `[${(await lab.kubectl.ok(["get", "pods", "-l", "app=long", "-o", 'jsonpath={"\\""}{.items[0].spec.nodeName}{"\\""}'])).trim()}]`,
     ) as [string];
@@ -226,11 +227,11 @@ describe("workloads on three nodes", { skip }, () => {
     if (orphan !== undefined) {
       assert.notEqual(await field("pod", orphan, ".metadata.deletionTimestamp"), "");
       await lab.kubectl.ok(["delete", "pod", orphan, "--force", "--grace-period=0"]);
-      await lab.kubectl.ok(["rollout", "status", "statefulset/db", "--timeout=180s"]);
+      await lab.api.waitForRollout(resources.statefulSets, "db");
     }
     await lab.do("start", lost);
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", `node/${lost}`, "--timeout=180s"]);
-    await lab.kubectl.ok(["rollout", "status", "daemonset/log", "--timeout=180s"]);
+    await lab.api.waitForCondition(resources.nodes, lost, "Ready");
+    await lab.api.waitForRollout(resources.daemonSets, "log");
   });
 
   test("writes of a leader that was paused and replaced are rejected", async () => {
@@ -282,6 +283,6 @@ describe("workloads on three nodes", { skip }, () => {
     await waitFor("a finished Job of the CronJob", async () => {
       return (await field("cronjob", "tick", ".status.lastSuccessfulTime")) !== "";
     });
-    await lab.kubectl.ok(["delete", "cronjob", "tick"]);
+    await lab.api.delete(resources.cronJobs, "tick");
   });
 });

@@ -192,6 +192,13 @@ export class Api {
     );
   }
 
+  /** Waits until the selection is not empty, and all of its objects have the condition. */
+  async waitForAll(resource: Resource, type: string, selection: Selection = {}): Promise<void> {
+    const isMet = (found: KubeObject[]): boolean =>
+      found.length > 0 && found.every((each) => hasCondition(each, type));
+    await this.waitForList(resource, selection, `all ${resource.plural} to be ${type}`, isMet);
+  }
+
   waitForReadyPod(key: string): Promise<Pod> {
     return this.waitForCondition(pods, key, "Ready");
   }

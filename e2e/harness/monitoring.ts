@@ -116,11 +116,11 @@ const expectedSeries: Readonly<Record<string, readonly string[]>> = {
 /** Runs a workload, and waits until every endpoint has its expected series. */
 export async function checkMonitoring(kubectl: Kubectl, directory: string): Promise<void> {
   const node = await kubectl.ok(["get", "nodes", "-o", "jsonpath={.items[0].metadata.name}"]);
-  await kubectl.apply(...workload(directory));
+  await kubectl.api.apply(...workload(directory));
   let missing: string[] = [];
   const isComplete = async (): Promise<boolean> => {
     const pages = Object.entries(expectedSeries).map(async ([path, series]) => {
-      const page = await kubectl.ok(["get", "--raw", path.replace("NODE", `/api/v1/nodes/${node}/proxy`)]);
+      const page = await kubectl.api.text(path.replace("NODE", `/api/v1/nodes/${node}/proxy`));
       const lines = page.split("\n");
       const types = lines.filter((line) => line.startsWith("# TYPE"));
       assert.equal(new Set(types).size, types.length, `${path} has a duplicate metric`);
@@ -129,7 +129,7 @@ export async function checkMonitoring(kubectl: Kubectl, directory: string): Prom
     missing = (await Promise.all(pages)).flat();
     return missing.length === 0;
   };
-  await kubectl.ok(["wait", "--for=condition=Ready", "pod/watched", "--timeout=180s"]);
+  await kubectl.api.waitForReadyPod("watched");
   await kubectl.ok(["exec", "watched", "--", "nslookup", "kubernetes.default.svc.cluster.local"]);
   await waitFor("all metrics", isComplete).catch((cause: unknown) => {
     throw new Error(`missing:\n${missing.join("\n")}`, { cause });
@@ -149,7 +149,7 @@ async function checkMetricsReference(kubectl: Kubectl, node: string): Promise<vo
     "NODE/metrics/resource",
     "NODE/metrics/probes",
   ]) {
-    const page = await kubectl.ok(["get", "--raw", path.replace("NODE", `/api/v1/nodes/${node}/proxy`)]);
+    const page = await kubectl.api.text(path.replace("NODE", `/api/v1/nodes/${node}/proxy`));
     for (const [, name, type] of page.matchAll(/^# TYPE (\S+) (\S+)$/gm))
       assert.ok(
         reference.includes(`| \`${name}\` | ${type} |`),

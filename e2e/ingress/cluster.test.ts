@@ -80,14 +80,14 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
   });
 
   await context.test("a pod on another node receives the client's address", async () => {
-    await kubectl.apply(webPod("web", first.name), loadBalancerService("web", 80, { type: "ClusterIP" }));
+    await kubectl.api.apply(webPod("web", first.name), loadBalancerService("web", 80, { type: "ClusterIP" }));
     await kubectl.ok(["create", "ingress", "web", "--rule=/cgi-bin*=web:80", "--rule=web.test/*=web:80,tls"]);
     await waitFor("the client's address", async () => (await forwardedAt(worker.address)) === client);
   });
 
   await context.test("a NetworkPolicy for ingress-nginx admits the proxy of another node", async () => {
     const from = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
-    await kubectl.apply({
+    await kubectl.api.apply({
       apiVersion: "networking.k8s.io/v1",
       kind: "NetworkPolicy",
       metadata: { name: "web" },
@@ -148,7 +148,7 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
         route("first", [redirect]),
         route("late", [rule("/", "trivet-demo")], { parents: ["late"] }),
       ];
-      await kubectl.apply(...items.map((each) => ({ apiVersion: `${gatewayGroup}/v1`, ...each })));
+      await kubectl.api.apply(...items.map((each) => ({ apiVersion: `${gatewayGroup}/v1`, ...each })));
       const shown = (): Promise<string> =>
         kubectl.ok(["get", "gateway", "late", "-ojsonpath={.status.addresses[*].value}"]);
       const clusterIP = await waitFor("its cluster address", async () => (await shown()) || undefined);

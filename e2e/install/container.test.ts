@@ -6,9 +6,9 @@ import assert from "node:assert/strict";
 import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { nodes, pods } from "#kube/kinds/resources.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
-import type { Node } from "#kube/kinds/types/core-v1.d.ts";
-import type { Pod, PodSpec } from "#node/kubelet/types.ts";
+import type { PodSpec } from "#node/kubelet/types.ts";
 import { hostCgroups } from "#lab/cgroups.ts";
 import { createLab } from "#lab/lab.ts";
 import type { Lab } from "#lab/lab.ts";
@@ -42,12 +42,12 @@ describe("a node in a container", { skip: skipUnlessRoot }, () => {
   let kubectl: Kubectl;
   const onHost = (...argv: string[]) => lab!.mustRun("n1", argv, { timeoutMs: 300_000 });
   const summary = async () =>
-    JSON.parse(await kubectl.ok(["get", "--raw", "/api/v1/nodes/n1/proxy/stats/summary"])) as Summary;
-  const statusOf = async (name: string) => (await kubectl.json<Pod>(["get", "pod", name])).status ?? {};
+    JSON.parse(await kubectl.api.text("/api/v1/nodes/n1/proxy/stats/summary")) as Summary;
+  const statusOf = async (name: string) => (await kubectl.api.get(pods, name)).status ?? {};
   const sh = (pod: string, script: string) => kubectl.ok(["exec", pod, "--", "sh", "-ec", script]);
 
   async function start(name: string, spec: PodSpec): Promise<void> {
-    await kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
+    await kubectl.api.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
     await waitFor(`pod ${name}`, async () => isReady(await statusOf(name)));
   }
 
@@ -67,7 +67,7 @@ describe("a node in a container", { skip: skipUnlessRoot }, () => {
   after(() => lab?.down());
 
   test("capacity and statistics follow the limits", async () => {
-    const { status } = await kubectl.json<Node>(["get", "node", "n1"]);
+    const { status } = await kubectl.api.get(nodes, "n1");
     assert.equal(status?.capacity?.["cpu"], "1500m");
     assert.equal(quantityValue(status.capacity["memory"] ?? 0), limitBytes);
     const { availableBytes, workingSetBytes } = (await summary()).node.memory;
@@ -88,7 +88,7 @@ describe("a node in a container", { skip: skipUnlessRoot }, () => {
 
   test("a volume gets a loop device, and the image does not count as ephemeral storage", async () => {
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "16Mi" } } };
-    await kubectl.apply({
+    await kubectl.api.apply({
       apiVersion: "v1",
       kind: "PersistentVolumeClaim",
       metadata: { name: "data" },

@@ -7,6 +7,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
+import * as resources from "#kube/kinds/resources.ts";
 import { labStatus } from "#lab/cluster.ts";
 import type { DrillReport } from "#lab/drill/drill.ts";
 import { launcher, realLauncher, waitTimeoutMs, run, skipUnlessSlow, waitFor } from "../harness/harness.ts";
@@ -25,7 +26,7 @@ describe("a drill for applications", { skip: skipUnlessSlow }, () => {
     await lab.do("exec", "n1", launcher, "enable", "fencing");
     await waitForHealthyNodes();
     await lab.kubectl.ok(["create", "namespace", "samples"]);
-    await lab.kubectl.apply(
+    await lab.api.apply(
       service("headless", { clusterIP: "None", ports: [{ port: 80, targetPort: 8080 }] }),
       service("wrong-port", { ports: [{ port: 81 }] }),
     );
@@ -58,7 +59,7 @@ describe("a drill for applications", { skip: skipUnlessSlow }, () => {
     );
     assert.deepEqual(uniqueness.overlaps, []);
     assert.ok(uniqueness.seen.has(node) && uniqueness.seen.size > 1, "its process was seen before and after");
-    await lab.kubectl.ok(["delete", "service", "-n", "samples", "wrong-port"]);
+    await lab.api.delete(resources.services, "samples/wrong-port");
     await waitForHealthyNodes();
   });
 

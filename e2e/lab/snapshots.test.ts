@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { afterEach, test } from "node:test";
+import { statefulSets } from "#kube/kinds/resources.ts";
 import { sleep } from "#lib/async/wait.ts";
 import { fencingTimes } from "#kube/contracts/fencing.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
@@ -107,7 +108,7 @@ async function deployDatabases(lab: TestLab, replicas: number): Promise<void> {
     volumeMounts: [{ name: "data", mountPath: "/data" }],
   };
   const claim = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "64Mi" } } };
-  await lab.kubectl.apply({
+  await lab.api.apply({
     apiVersion: "apps/v1",
     kind: "StatefulSet",
     metadata: { name: "db" },
@@ -119,7 +120,7 @@ async function deployDatabases(lab: TestLab, replicas: number): Promise<void> {
       volumeClaimTemplates: [{ metadata: { name: "data" }, spec: claim }],
     },
   });
-  await lab.kubectl.ok(["rollout", "status", "statefulset/db", "--timeout=180s"]);
+  await lab.api.waitForRollout(statefulSets, "db");
 }
 
 /** Returns the ID of each pod's container, by the pod's UID. */

@@ -1,6 +1,6 @@
 /** Workloads that scaling to zero would not stop, or not bring back. The bare pod writes to a static hostPath volume. */
 import assert from "node:assert/strict";
-import type { Job } from "#kube/kinds/types/batch-v1.d.ts";
+import { jobs, persistentVolumeClaims } from "#kube/kinds/resources.ts";
 import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
 import { waitFor } from "../harness/harness.ts";
 import type { Kubectl } from "../harness/harness.ts";
@@ -83,14 +83,14 @@ export async function assertExtrasRun(kubectl: Kubectl): Promise<void> {
     (await waitFor("the note", () => kubectl.ok(["exec", "bare", "--", "cat", "/notes/note"]))).trim(),
     "kept",
   );
-  assert.equal((await kubectl.json<Job>(["get", "job", "long"])).status?.failed, undefined);
+  assert.equal((await kubectl.api.get(jobs, "long")).status?.failed, undefined);
   assert.doesNotMatch(await kubectl.ok(["get", "secrets", "-n", "kube-system"]), /trivet-saved-pod/);
 }
 
 /** The manifest of a user's class for the distribution's provisioner still applies, and the class provides volumes. */
 export async function assertOwnClassWorks(shop: Shop, kubectl: Kubectl): Promise<void> {
   const spec = { ...storage, storageClassName: "external", resources: { requests: { storage: "16Mi" } } };
-  await kubectl.apply(
+  await kubectl.api.apply(
     ownClass(shop),
     manifest("v1 PersistentVolumeClaim", "default/new", { spec }),
     manifest("v1 Pod", "default/new", {
@@ -101,7 +101,7 @@ export async function assertOwnClassWorks(shop: Shop, kubectl: Kubectl): Promise
       },
     }),
   );
-  await kubectl.ok(["wait", "pvc/new", "--for=jsonpath={.status.phase}=Bound", "--timeout=180s"]);
+  await kubectl.api.waitForPhase(persistentVolumeClaims, "new", "Bound");
 }
 
 export async function runningExtras(kubectl: Kubectl): Promise<string[]> {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { after, before, describe, it } from "node:test";
+import { deployments } from "#kube/kinds/resources.ts";
 import { exitCodes } from "#lib/base/errors.ts";
 import { launcher, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { assertExtrasRun, deployExtras, runningExtras, staticPath, staticVolume } from "./extras.ts";
@@ -49,7 +50,7 @@ for (const distribution of ["k3s", "microk8s"] as const)
 
         await target.kubectl.ok(["create", "deployment", "scaled", "--image=other", "--replicas=0"]);
         await target.assertRefuses(["--yes"], /already exist in Trivet: Deployment default\/scaled/);
-        await target.kubectl.ok(["delete", "deployment", "scaled"]);
+        await target.kubectl.api.delete(deployments, "scaled");
 
         const policy = "crd.projectcalico.org/v1 GlobalNetworkPolicy";
         await source.apply(crd(policy, "Cluster"));

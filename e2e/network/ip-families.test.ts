@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import * as resources from "#kube/kinds/resources.ts";
 import { demoImageName } from "#node/kubelet/images/images.ts";
 import { joinHostPort, stripBrackets, unmapIpv4 } from "#lib/base/host-port.ts";
 import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
-import type { EndpointSlice, Node, Pod, Service } from "#network/state/objects.ts";
+import type { EndpointSlice, Node } from "#network/state/objects.ts";
 import { openLab } from "#lab/lab.ts";
 import { run, skipUnlessSlow, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { assertAllConnect, clientsOn } from "./addresses/connections.ts";
@@ -36,7 +37,7 @@ for (const { families, nodes, workers, skip } of clusters)
       const ports = [{ name: "http", port: 80, targetPort: 8080 }];
       const ipFamilyPolicy = "PreferDualStack";
       await lab.kubectl.waitForServiceAccount();
-      await lab.kubectl.apply(
+      await lab.api.apply(
         pod("web", "n2", { hostPort }),
         pod("client", "n1"),
         pod("near", "n2"),
@@ -44,9 +45,9 @@ for (const { families, nodes, workers, skip } of clusters)
         service("web", { type: "NodePort", selector, ipFamilyPolicy, ports: [{ ...ports[0], nodePort }] }),
         service("each", { clusterIP: "None", selector, ipFamilyPolicy, ports }),
       );
-      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod", "--all", "--timeout=180s"]);
+      await lab.api.waitForAll(resources.pods, "Ready");
       [web, client] = await Promise.all([podIPsOf("web"), podIPsOf("client")]);
-      clusterIPs = (await lab.kubectl.json<Service>(["get", "service", "web"])).spec!.clusterIPs!;
+      clusterIPs = (await lab.api.get(resources.services, "web")).spec!.clusterIPs!;
       const { items } = await lab.kubectl.json<{ items: Node[] }>(["get", "nodes"]);
       hostIPs = Object.fromEntries(
         items.map(({ metadata, status }) => [
@@ -58,7 +59,7 @@ for (const { families, nodes, workers, skip } of clusters)
     after(() => TestLab.down());
 
     test("nodes, pods, Services and their slices have each family, the primary one first", async () => {
-      const { spec } = await lab.kubectl.json<Node>(["get", "node", "n2"]);
+      const { spec } = await lab.api.get(resources.nodes, "n2");
       for (const addresses of [web, clusterIPs, hostIPs["n2"]!, spec!.podCIDRs!])
         assert.deepEqual(addresses.map(familyOf), families);
       assert.equal(await inPod("web", "echo $POD_IPS $HOST_IPS"), `${web.join()} ${hostIPs["n2"]!.join()}`);
@@ -117,7 +118,7 @@ for (const { families, nodes, workers, skip } of clusters)
     test("a worker applies the DNS ConfigMap, including hosts and autopath", async () => {
       const metadata = { name: "kube-dns", namespace: "kube-system" };
       const apply = (hosts: string) =>
-        lab.kubectl.apply({
+        lab.api.apply({
           apiVersion: "v1",
           kind: "ConfigMap",
           metadata,
@@ -149,7 +150,7 @@ for (const { families, nodes, workers, skip } of clusters)
         egress: [],
         policyTypes: ["Ingress", "Egress"],
       };
-      await lab.kubectl.apply({
+      await lab.api.apply({
         apiVersion: "networking.k8s.io/v1",
         kind: "NetworkPolicy",
         metadata: { name: "web" },
@@ -167,7 +168,7 @@ for (const { families, nodes, workers, skip } of clusters)
       // Neighbour discovery must still work with the policy in place.
       await onNode("n2", "ip -6 neigh flush dev trivet0");
       for (const address of web) await expectResponse(() => requestFromPod("client", address, 8080), "web ");
-      await lab.kubectl.ok(["delete", "networkpolicy", "web"]);
+      await lab.api.delete(resources.networkPolicies, "web");
     });
 
     test("a chart's policy admits only the ingress proxy's user, and allows the API as port 6443", async () => {
@@ -187,7 +188,7 @@ for (const { families, nodes, workers, skip } of clusters)
             expected,
           ),
         );
-      await lab.kubectl.apply({ apiVersion, kind: "NetworkPolicy", metadata, spec });
+      await lab.api.apply({ apiVersion, kind: "NetworkPolicy", metadata, spec });
       await Promise.all(expectAs(0, "closed"));
       await Promise.all(expectAs(proxyUid, "open"));
       const responses = await Promise.all([
@@ -196,7 +197,7 @@ for (const { families, nodes, workers, skip } of clusters)
         ...hostIPs["n1"]!.map((address) => requestFromOutside(address, nodePort)),
       ]);
       assert.deepEqual(responses, ["open", "closed", ...families.map(() => "")]);
-      await lab.kubectl.apply({
+      await lab.api.apply({
         apiVersion,
         kind: "IngressClass",
         metadata,
@@ -207,7 +208,7 @@ for (const { families, nodes, workers, skip } of clusters)
     });
 
     test("a selected pod is isolated from its first init container on", async () => {
-      await lab.kubectl.apply({
+      await lab.api.apply({
         apiVersion: "networking.k8s.io/v1",
         kind: "NetworkPolicy",
         metadata: { name: "isolated" },
@@ -218,8 +219,9 @@ for (const { families, nodes, workers, skip } of clusters)
         { name: "init", image: demoImageName, command: ["sh", "-c", `${attempts.join(" ")} wait`] },
       ];
       const pods = [pod("isolated", "n2"), pod("free", "n2")];
-      await lab.kubectl.apply(...pods.map((each) => ({ ...each, spec: { ...each.spec, initContainers } })));
-      await lab.kubectl.ok(["wait", "--for=condition=Ready", "pod/isolated", "pod/free", "--timeout=120s"]);
+      await lab.api.apply(...pods.map((each) => ({ ...each, spec: { ...each.spec, initContainers } })));
+      await lab.api.waitForReadyPod("isolated");
+      await lab.api.waitForReadyPod("free");
       assert.match(await lab.kubectl.ok(["logs", "free", "-c", "init"]), /reached/);
       assert.doesNotMatch(await lab.kubectl.ok(["logs", "isolated", "-c", "init"]), /reached/);
       await lab.kubectl.ok(["delete", "pod/isolated", "pod/free", "networkpolicy/isolated", "--now"]);
@@ -263,7 +265,7 @@ for (const { families, nodes, workers, skip } of clusters)
           assert.equal(code, 0, stderr);
         };
         await trivet("settings", "set", `api-address=${address}`);
-        const { spec } = await lab.kubectl.json<Service>(["get", "service", "kubernetes"]);
+        const { spec } = await lab.api.get(resources.services, "kubernetes");
         const targets = [joinHostPort(address, 16_443), joinHostPort(spec!.clusterIP!, 443)];
         const clients = [...(await clientsOn("n1", targets)), ...(await clientsOn("n2", targets))];
         await assertAllConnect(clients, async () => {
@@ -283,7 +285,7 @@ for (const { families, nodes, workers, skip } of clusters)
 
     if (nodes < 3) return;
     test("traffic avoids a failed node, and the other members keep working", async () => {
-      await lab.kubectl.apply(pod("spare", "n3", { app: "web" }));
+      await lab.api.apply(pod("spare", "n3", { app: "web" }));
       await expectResponse(() => requestFromPod("client", clusterIPs[0]!, 80), "spare ");
       await lab.do("kill", "n2");
       await waitFor("n1 has noticed", () =>
@@ -335,7 +337,7 @@ function service(name: string, spec: object) {
 }
 
 async function podIPsOf(name: string): Promise<string[]> {
-  return (await lab.kubectl.json<Pod>(["get", "pod", name])).status!.podIPs!.map(({ ip }) => ip!);
+  return (await lab.api.get(resources.pods, name)).status!.podIPs!.map(({ ip }) => ip!);
 }
 
 async function inPod(name: string, script: string): Promise<string> {

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import * as resources from "#kube/kinds/resources.ts";
 import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { openLab } from "#lab/lab.ts";
@@ -31,12 +32,12 @@ describe("addresses in a cluster of three", { skip }, () => {
   let lab: TestLab;
   before(async () => {
     lab = await TestLab.up(3, 0, 0, [], ownDisks);
-    await lab.kubectl.apply(...["n1", "n2", "n3"].map((node) => webPod(`on-${node}`, node, { node })));
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+    await lab.api.apply(...["n1", "n2", "n3"].map((node) => webPod(`on-${node}`, node, { node })));
+    await lab.api.waitForAll(resources.pods, "Ready");
   });
   after(() => TestLab.down());
 
-  const read = (name: string) => lab.kubectl.json<Service>(["get", "service", name]);
+  const read = (name: string) => lab.api.get(resources.services, name);
   const addressesIn = ({ status }: Service) =>
     (status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip).join();
   const waitForAddresses = (name: string, addresses: string) =>
@@ -67,29 +68,29 @@ describe("addresses in a cluster of three", { skip }, () => {
         `${count} finalizers`,
         async () => ((await read("held")).metadata.finalizers ?? []).length === count,
       );
-    await lab.kubectl.apply(loadBalancerService("held", 82));
+    await lab.api.apply(loadBalancerService("held", 82));
     await waitForFinalizers(2);
     const metadata = { namespace: "kube-system", name: "trivet-upgrade" };
-    await lab.kubectl.apply({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata });
+    await lab.api.apply({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata });
     await waitForFinalizers(0);
-    await lab.kubectl.ok(["delete", "lease", metadata.name, "-n", metadata.namespace]);
+    await lab.api.delete(resources.leases, `${metadata.namespace}/${metadata.name}`);
     await waitForFinalizers(2);
     await trivet("n1", "disable", "loadbalancer");
     await waitForFinalizers(0);
     await trivet("n1", "enable", "loadbalancer");
     await waitForFinalizers(2);
-    await lab.kubectl.ok(["delete", "service", "held"]);
+    await lab.api.delete(resources.services, "held");
   });
 
   test("without a pool, a Service gets the node addresses unless the nodes or another Service use its port", async () => {
-    await lab.kubectl.apply(
+    await lab.api.apply(
       loadBalancerService("web", 80),
       loadBalancerService("api", 16443),
       loadBalancerService("ssh", 22),
     );
     await waitForAddresses("web", "10.66.0.11,10.66.0.12,10.66.0.13");
     for (const { address } of lab.nodes) await waitFor(address, () => fetchPage(address, 80));
-    await lab.kubectl.apply(
+    await lab.api.apply(
       loadBalancerService("second", 80),
       loadBalancerService("classy", 81, { loadBalancerClass: "example.com/other" }),
     );
@@ -102,14 +103,14 @@ describe("addresses in a cluster of three", { skip }, () => {
 
   test("without a pool, a Service can use a port in the NodePort range until it becomes a NodePort", async () => {
     const port = (await read("web")).spec?.ports?.[0]?.nodePort === 32_400 ? 32_401 : 32_400;
-    await lab.kubectl.apply(loadBalancerService("media", port));
+    await lab.api.apply(loadBalancerService("media", port));
     await waitForAddresses("media", "10.66.0.11,10.66.0.12,10.66.0.13");
     for (const { address } of lab.nodes) await waitFor(address, () => fetchPage(address, port));
     await lab.kubectl.ok(["create", "service", "nodeport", "fixed", "--tcp=80", `--node-port=${port}`]);
     await waitForRejection("media", /is a NodePort of Service default\/fixed/);
-    await lab.kubectl.ok(["delete", "service", "fixed"]);
+    await lab.api.delete(resources.services, "fixed");
     await waitForAddresses("media", "10.66.0.11,10.66.0.12,10.66.0.13");
-    await lab.kubectl.ok(["delete", "service", "media"]);
+    await lab.api.delete(resources.services, "media");
   });
 
   test("a pool is rejected if one of its addresses is in use", async () => {
@@ -128,7 +129,7 @@ describe("addresses in a cluster of three", { skip }, () => {
       (each: { ifname?: string }) => each.ifname,
     ) as [{ ifname: string }];
     await must("ip", ["addr", "add", "10.66.0.201/32", "dev", ifname]);
-    await lab.kubectl.apply(
+    await lab.api.apply(
       loadBalancerService("local", 80, { externalTrafficPolicy: "Local", selector: { node: "n2" } }),
     );
     await waitForAddresses("local", "10.66.0.202");
@@ -158,7 +159,7 @@ describe("addresses in a cluster of three", { skip }, () => {
   test("Services share an address, each with its own source ranges", async () => {
     const sharing = { "trivet.dev/allow-shared-ip": "both", "trivet.dev/load-balancer-ips": "10.66.0.205" };
     const closed = { loadBalancerSourceRanges: ["192.0.2.0/24"] };
-    await lab.kubectl.apply(
+    await lab.api.apply(
       loadBalancerService("closed", 81, closed, sharing),
       loadBalancerService(
         "open",
@@ -298,8 +299,8 @@ describe("addresses with dual stack, over encrypted links", { skip: skip || skip
   let lab: TestLab;
   before(async () => {
     lab = await TestLab.up(2, 0, 0, ["--wireguard"], ["--ip-families", "ipv6,ipv4", ...ownDisks]);
-    await lab.kubectl.apply(webPod("on-n1", "n1"), webPod("on-n2", "n2"));
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+    await lab.api.apply(webPod("on-n1", "n1"), webPod("on-n2", "n2"));
+    await lab.api.waitForAll(resources.pods, "Ready");
   });
   after(() => TestLab.down());
 
@@ -315,7 +316,7 @@ describe("addresses with dual stack, over encrypted links", { skip: skip || skip
       assert.equal(code, 0, stderr);
     }
     assert.match((await exec("n2", "status")).stdout, /API address: fd00:10:66::100, on n1/);
-    await lab.kubectl.apply(loadBalancerService("web", 80, { ipFamilyPolicy: "RequireDualStack" }));
+    await lab.api.apply(loadBalancerService("web", 80, { ipFamilyPolicy: "RequireDualStack" }));
     for (const address of addresses) {
       const pods = new Set<string>();
       await waitFor(

@@ -7,8 +7,8 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { encode } from "dns-packet";
+import { ingresses, nodes } from "#kube/kinds/resources.ts";
 import { reportOf } from "#kube/contracts/mdns.ts";
-import type { Node } from "#kube/kinds/types/core-v1.d.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { openLab } from "#lab/lab.ts";
 import { hasIngressPrograms, preinstallNginx } from "../../scripts/test-programs/ingress.ts";
@@ -56,7 +56,7 @@ describe(".local names in a dual-stack cluster of three", { skip }, () => {
   const trivet = async (...args: string[]) =>
     (await openLab()).mustRun("n1", [launcher, ...args], { timeoutMs: waitTimeoutMs });
   const nameService = (names: string) =>
-    lab.kubectl.apply(
+    lab.api.apply(
       loadBalancerService(
         "mqtt",
         1883,
@@ -109,7 +109,7 @@ describe(".local names in a dual-stack cluster of three", { skip }, () => {
       { name: "many", port: 80, protocol: "HTTP", hostname: "*.apps.local" },
     ];
     const route = { parentRefs: [{ name: "gw" }], hostnames: ["route.apps.local"] };
-    await lab.kubectl.apply(
+    await lab.api.apply(
       {
         apiVersion,
         kind: "Gateway",
@@ -169,7 +169,7 @@ describe(".local names in a dual-stack cluster of three", { skip }, () => {
     await waitForResponders("mqtt.local", allNodes);
     for (const { name, pid } of lab.nodes) {
       assert.ok(process.kill(pid, 0));
-      const node = await lab.kubectl.json<Node>(["get", "node", name]);
+      const node = await lab.api.get(nodes, name);
       assert.deepEqual(reportOf(node), { devices: ["eth0"], conflicts: [], errors: [] });
     }
   });
@@ -199,7 +199,7 @@ describe(".local names in a dual-stack cluster of three", { skip }, () => {
   });
 
   test("a deleted name is no longer answered", async () => {
-    await lab.kubectl.ok(["delete", "ingress", "web"]);
+    await lab.api.delete(ingresses, "web");
     await waitForResponders("web.local", "");
     await waitFor("an empty cache", async () => (await client.resolve("web.local")) === undefined);
   });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { after, before, describe, test } from "node:test";
+import { nodes } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 
 import { demoImage } from "#ops/setup/demo.ts";
@@ -68,8 +69,8 @@ describe("the network of running pods", { skip }, () => {
 
   test("a Node that comes back with another pod CIDR moves its pods and its DNS there", async () => {
     await hosts.pause("n2");
-    await lab.kubectl.ok(["delete", "node", "n2"]);
-    await lab.kubectl.apply({
+    await lab.api.delete(nodes, "n2");
+    await lab.api.apply({
       apiVersion: "v1",
       kind: "Node",
       metadata: { name: "n2" },
@@ -133,8 +134,8 @@ describe("the network of running pods", { skip }, () => {
       spec: { nodeName, containers, ...more },
     };
     await lab.kubectl.waitForServiceAccount();
-    await lab.kubectl.apply(pod);
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", `pod/${name}`, "--timeout=180s"]);
+    await lab.api.apply(pod);
+    await lab.api.waitForReadyPod(name);
   }
 
   async function reaches(from: string, to: string): Promise<void> {

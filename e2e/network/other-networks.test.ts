@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, describe, test } from "node:test";
-import type { Node } from "#kube/kinds/types/core-v1.d.ts";
+import { daemonSets, nodes, pods } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import type { Lab } from "#lab/lab.ts";
 import { createLab } from "#lab/lab.ts";
@@ -44,7 +44,7 @@ describe("third-party network plugins", { skip }, () => {
   test("a Calico-like plugin makes a waiting node Ready, and pods have Services and DNS", async (t) => {
     const { kubectl, output } = await up("--cni", "none", "--cluster-cidr", "10.244.0.0/16");
     assert.match(output, /Ready once a network plugin is installed/);
-    const readNode = () => kubectl.json<Node>(["get", "node", "n1"]);
+    const readNode = () => kubectl.api.get(nodes, "n1");
     const podCIDR = await waitFor("a pod CIDR", async () => (await readNode()).spec?.podCIDR);
     assert.equal(podCIDR, "10.244.0.0/24");
     const condition = { type: "NetworkUnavailable", status: "False", reason: "PluginIsUp" };
@@ -56,7 +56,7 @@ describe("third-party network plugins", { skip }, () => {
       "-p",
       JSON.stringify({ status: { conditions: [condition] } }),
     ]);
-    await kubectl.apply(calico("10.244.77.64/26"), webPod("web", "n1"), loadBalancerService("web", 80));
+    await kubectl.api.apply(calico("10.244.77.64/26"), webPod("web", "n1"), loadBalancerService("web", 80));
     await untilReady(kubectl, "calico", "web");
 
     const wget = [
@@ -75,16 +75,16 @@ describe("third-party network plugins", { skip }, () => {
     assert.doesNotMatch(await shell("ip link; nft list tables"), /trivet0|trivet-vxlan|trivet-policies/);
 
     await t.test("a Flannel-like plugin replaces the first plugin", { skip: skipUnlessSlow }, async () => {
-      await kubectl.ok(["delete", "daemonset", "calico", "-n", "kube-system"]);
-      await kubectl.ok(["delete", "pod", "web"]);
+      await kubectl.api.delete(daemonSets, "kube-system/calico");
+      await kubectl.api.delete(pods, "web");
       await shell("rm /etc/cni/net.d/*");
-      await kubectl.ok(["wait", "--for=condition=Ready=False", "node/n1", "--timeout=180s"]);
-      await kubectl.apply(flannel(podCIDR), webPod("web", "n1"));
+      await kubectl.api.waitForCondition(nodes, "n1", "Ready", "False");
+      await kubectl.api.apply(flannel(podCIDR), webPod("web", "n1"));
       await untilReady(kubectl, "flannel", "web");
       assert.equal(await waitFor("the Service", () => kubectl.ok(wget)), "ok\n");
       await shell("grep -q 10.244.0.0/24 /run/flannel/subnet.env; rm /opt/cni/bin/flannel");
       // Without the plugin, containerd can tear down neither a running sandbox nor one that failed to start.
-      await kubectl.apply(webPod("late", "n1"));
+      await kubectl.api.apply(webPod("late", "n1"));
       await waitFor("the sandbox to fail", async () =>
         (await kubectl.ok(["get", "events", "--field-selector=involvedObject.name=late"])).includes(
           "FailedCreatePodSandBox",
@@ -100,8 +100,8 @@ describe("third-party network plugins", { skip }, () => {
   test("the built-in network moves in next to leftovers, with its pods and a chained plugin", async () => {
     const { kubectl } = await up("--host-layout", "private");
     const start = async (name: string): Promise<void> => {
-      await kubectl.apply(webPod(name, "n1"));
-      await kubectl.ok(["wait", "--for=condition=Ready", `pod/${name}`, "--timeout=180s"]);
+      await kubectl.api.apply(webPod(name, "n1"));
+      await kubectl.api.waitForReadyPod(name);
     };
     await start("old");
     const tuning = JSON.stringify({ type: "tuning", sysctl: { "net.core.somaxconn": "777" } });
@@ -130,8 +130,9 @@ describe("third-party network plugins", { skip }, () => {
   });
 
   async function untilReady(kubectl: Kubectl, plugin: string, pod: string): Promise<void> {
-    await kubectl.ok(["rollout", "status", "-n", "kube-system", `daemonset/${plugin}`, "--timeout=180s"]);
-    await kubectl.ok(["wait", "--for=condition=Ready", "node/n1", `pod/${pod}`, "--timeout=180s"]);
+    await kubectl.api.waitForRollout(daemonSets, `kube-system/${plugin}`);
+    await kubectl.api.waitForCondition(nodes, "n1", "Ready");
+    await kubectl.api.waitForReadyPod(pod);
   }
 
   test(
@@ -146,7 +147,7 @@ describe("third-party network plugins", { skip }, () => {
         "--api-address",
         "10.66.0.100",
       );
-      await kubectl.apply(cilium("10.42.0.0/24", "10.66.0.100"), webPod("web", "n1"));
+      await kubectl.api.apply(cilium("10.42.0.0/24", "10.66.0.100"), webPod("web", "n1"));
       await untilReady(kubectl, "cilium", "web");
       const enter = "nsenter --net=$(echo /var/run/cilium/netns/cni-*) ip addr";
       const inAgent = ["exec", "-n", "kube-system", "daemonset/cilium", "--", "sh", "-c", enter];
@@ -180,8 +181,8 @@ describe("third-party network plugins", { skip }, () => {
         "10.66.0.200",
       );
       assert.match(await shell("cat /var/lib/.kube/config"), /server: https:\/\/10\.66\.0\.100:16443/);
-      await kubectl.apply(webPod("web", "n1"), loadBalancerService("web", 80));
-      await kubectl.ok(["wait", "--for=condition=Ready", "pod/web", "--timeout=180s"]);
+      await kubectl.api.apply(webPod("web", "n1"), loadBalancerService("web", 80));
+      await kubectl.api.waitForReadyPod("web");
       await kubectl.ok(["exec", "web", "--", "ping", "-c", "1", lab.machineAddress]);
       await kubectl.ok(["exec", "web", "--", "nslookup", "web.default.svc.cluster.local"]);
       assert.doesNotMatch(

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
+import { pods } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import type { Lab } from "#lab/lab.ts";
@@ -30,7 +30,7 @@ describe("encrypted links", { skip }, () => {
 
   /** Pings with a payload that does not fit into one packet. */
   async function reaches(from: string, to: string): Promise<void> {
-    const { status } = await kubectl.json<Pod>(["get", "pod", `on-${to}`]);
+    const { status } = await kubectl.api.get(pods, `on-${to}`);
     const ping = ["exec", `on-${from}`, "--", "ping", "-c", "1", "-W", "2", "-s", "3000", status!.podIP!];
     await waitFor(`${to} from ${from}`, () => kubectl.ok(ping));
   }
@@ -73,8 +73,8 @@ describe("encrypted links", { skip }, () => {
     await join(home, "--worker");
     // A node can be down for longer than the pod failover delay.
     const tolerateAll = { tolerations: [{ operator: "Exists" }] };
-    await kubectl.apply(...["n1", "n2", home].map((node) => webPod(`on-${node}`, node, {}, tolerateAll)));
-    await kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+    await kubectl.api.apply(...["n1", "n2", home].map((node) => webPod(`on-${node}`, node, {}, tolerateAll)));
+    await kubectl.api.waitForAll(pods, "Ready");
   });
   after(() => TestLab.down());
 
@@ -125,14 +125,14 @@ describe("encrypted links", { skip }, () => {
       async () =>
         (await shell(home, "cd /sys/class/net; cat trivet-wg/mtu trivet-vxlan/mtu")) === "1320\n1270\n",
     );
-    await kubectl.apply(webPod("on-narrow-link", home, {}));
-    await kubectl.ok(["wait", "--for=condition=Ready", "pod/on-narrow-link", "--timeout=120s"]);
+    await kubectl.api.apply(webPod("on-narrow-link", home, {}));
+    await kubectl.api.waitForReadyPod("on-narrow-link");
     assert.match(
       await kubectl.ok(["exec", "on-narrow-link", "--", "cat", "/sys/class/net/eth0/mtu"]),
       /^1270$/m,
     );
     await reaches("narrow-link", "n1");
-    await kubectl.ok(["delete", "pod", "on-narrow-link", "--now"]);
+    await kubectl.api.delete(pods, "on-narrow-link", { gracePeriodSeconds: 1 });
   });
 
   test("nodes can reach the API's virtual IP", async () => {

@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { pods } from "#kube/kinds/resources.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { Kubectl, launcher, must, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 
@@ -77,9 +78,9 @@ describe("an idle node", { skip: skipUnlessRoot }, () => {
       "cat",
       "/proc/self/status",
     ]);
-    await kubectl.ok(["wait", "--for=jsonpath={.status.phase}=Succeeded", "pod/look", "--timeout=180s"]);
+    await kubectl.api.waitForPhase(pods, "look", "Succeeded");
     assert.equal(
-      switchOf(await kubectl.ok(["logs", "look"])),
+      switchOf(await kubectl.api.logs("look")),
       switchOf(readFileSync("/proc/self/status", "utf8")),
     );
   });

@@ -8,6 +8,7 @@ import { readdirSync, readFileSync, statSync } from "node:fs";
 import https from "node:https";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
+import { secrets } from "#kube/kinds/resources.ts";
 import { responseTo } from "#lib/http/request.ts";
 import { readText } from "#ops/admin-client/management-client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
@@ -165,7 +166,7 @@ export async function checkHardening(t: TestContext, dataDir: string): Promise<v
     await kubectl.ok("create secret generic cis --from-literal=password=not-on-the-disk".split(" "));
     assert.notDeepEqual(filesWith(dataDir, "k8s:enc:trivet:v1:"), []);
     assert.deepEqual(filesWith(dataDir, "not-on-the-disk"), []);
-    await kubectl.ok(["delete", "secret", "cis"]);
+    await kubectl.api.delete(secrets, "cis");
   });
 
   await t.test("2.4 to 2.7: the datastore has a separate CA and requires a client certificate", async () => {

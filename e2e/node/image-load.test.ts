@@ -7,6 +7,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { daemonSets, deployments } from "#kube/kinds/resources.ts";
 import { findRegistryBinary } from "#addons/registry/binary.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -65,8 +66,8 @@ describe("from a build to a pod", { skip }, () => {
         const from = engine === "buildah" ? ["--from", engine] : [];
         await developer.build(engine, image, `${engine} 1`);
         assert.match(await trivet("images", "load", image, ...from), new RegExp(`from ${engine} \\(user`));
-        await kubectl.apply(deploymentOf(engine, image));
-        await kubectl.ok(["rollout", "status", `deployment/${engine}`]);
+        await kubectl.api.apply(deploymentOf(engine, image));
+        await kubectl.api.waitForRollout(deployments, engine);
         await developer.build(engine, image, `${engine} 2`);
         assert.match(await trivet("images", "load", image, "--restart", ...from), onlyThePage);
         assert.deepEqual(await pagesOf(engine), [`${engine} 2`]);
@@ -78,9 +79,9 @@ describe("from a build to a pod", { skip }, () => {
     test("pods may use Podman's prefix and the latest tag, and a pod that keeps the old image fails the command", async () => {
       await developer.build("podman", "web", "web 1");
       assert.match(await trivet("images", "load", "web", "--restart"), /no Deployment.* uses/);
-      await kubectl.apply(deploymentOf("short", "web"), deploymentOf("prefixed", "localhost/web"));
+      await kubectl.api.apply(deploymentOf("short", "web"), deploymentOf("prefixed", "localhost/web"));
       await kubectl.ok(["run", "bare", "--image=web", "--image-pull-policy=Never"]);
-      await kubectl.ok(["wait", "--for=condition=Ready", "pod/bare", "--timeout=180s"]);
+      await kubectl.api.waitForReadyPod("bare");
       await developer.build("podman", "web", "web 2");
       const { code, stderr } = await sudo("images", "load", "web", "--restart");
       assert.match(stderr, /imagePullPolicy Always[^]*previous image still runs in pod default\/bare:/);
@@ -133,8 +134,8 @@ describe("from a build to a pod", { skip }, () => {
       const image = "localhost:32000/pulled:latest";
       await developer.build("docker", image, "in the registry");
       await must(...developer.command("docker", "push", image));
-      await kubectl.apply(deploymentOf("pulled", image));
-      await kubectl.ok(["rollout", "status", "deployment/pulled"]);
+      await kubectl.api.apply(deploymentOf("pulled", image));
+      await kubectl.api.waitForRollout(deployments, "pulled");
       await trivet("images", "load", image, "--restart");
       await developer.build("docker", image, "only in Docker");
       const { code, stderr } = await sudo("images", "load", image, "--restart");
@@ -151,8 +152,8 @@ describe("from a build to a pod", { skip }, () => {
       await developer.build("podman", "lab-app:dev", "lab 1");
       await trivet("lab", "load", "lab-app:dev");
       const { spec, ...deployment } = deploymentOf("lab", "lab-app:dev");
-      await kubectl.apply({ ...deployment, kind: "DaemonSet", spec: { ...spec, replicas: undefined } });
-      await kubectl.ok(["rollout", "status", "daemonset/lab"]);
+      await kubectl.api.apply({ ...deployment, kind: "DaemonSet", spec: { ...spec, replicas: undefined } });
+      await kubectl.api.waitForRollout(daemonSets, "lab");
       await developer.build("podman", "lab-app:dev", "lab 2");
       assert.match(await trivet("lab", "load", "lab-app:dev", "--restart"), onlyThePage);
       assert.deepEqual(await pagesOf("lab"), ["lab 2", "lab 2"]);

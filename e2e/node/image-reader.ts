@@ -1,4 +1,5 @@
 /** Reads the content of images on a node, through a pod that mounts them as image volumes. */
+import { pods } from "#kube/kinds/resources.ts";
 import { demoImageName } from "#node/kubelet/images/images.ts";
 import type { Kubectl } from "../harness/harness.ts";
 
@@ -23,6 +24,6 @@ export function readerPod(
 
 /** Waits until the pod has succeeded, and returns its log. */
 export async function outputOf(kubectl: Kubectl, pod: string): Promise<string> {
-  await kubectl.ok(["wait", "--for=jsonpath={.status.phase}=Succeeded", `pod/${pod}`, "--timeout=120s"]);
-  return kubectl.ok(["logs", pod]);
+  await kubectl.api.waitForPhase(pods, pod, "Succeeded");
+  return kubectl.api.logs(pod);
 }

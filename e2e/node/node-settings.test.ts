@@ -13,8 +13,9 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { nodes, pods } from "#kube/kinds/resources.ts";
 import { findShims } from "#node/kubelet/containerd/processes.ts";
-import type { Node, Pod, PodSpec } from "#node/kubelet/types.ts";
+import type { Pod, PodSpec } from "#node/kubelet/types.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { mountTable } from "#lib/host/host-mounts.ts";
 import { Kubectl, hasKubectl, launcher, must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
@@ -35,7 +36,7 @@ describe("a node with a settings file", { skip }, () => {
       file,
       ["apiVersion: kubelet.config.k8s.io/v1beta1", "kind: KubeletConfiguration", ...lines].join("\n"),
     );
-  const raw = (path: string) => kubectl.ok(["get", "--raw", agent + path]);
+  const raw = (path: string) => kubectl.api.text(agent + path);
   const post = (path: string) => kubectl.run(["create", "--raw", agent + path, "-f", "-"], "");
   const allPods = async () => (await kubectl.json<{ items: Pod[] }>(["get", "pods"])).items;
   const events = (reason: string) => kubectl.ok(["get", "events", `--field-selector=reason=${reason}`]);
@@ -87,7 +88,7 @@ describe("a node with a settings file", { skip }, () => {
       },
     );
     const labels = { app: "web" };
-    await kubectl.apply(
+    await kubectl.api.apply(
       {
         apiVersion: "v1",
         kind: "PersistentVolume",
@@ -126,7 +127,7 @@ describe("a node with a settings file", { skip }, () => {
 
   test("reloads the file without restarting pods, and keeps its settings if the file is invalid", async () => {
     const pidsLimit = async () => {
-      const { uid } = (await kubectl.json<Pod>(["get", "pod", "writer"])).metadata;
+      const { uid } = (await kubectl.api.get(pods, "writer")).metadata;
       const tree = readdirSync("/sys/fs/cgroup").includes("pids") ? "pids" : "";
       return readFileSync(`/sys/fs/cgroup/${tree}/kubepods/besteffort/pod${uid}/pids.max`, "utf8").trim();
     };
@@ -138,8 +139,7 @@ describe("a node with a settings file", { skip }, () => {
     ];
     configure(...good, "maxPods: 30", "podPidsLimit: 60", "kubeReserved: {cpu: 250m}");
     await waitFor("the new allocatable", async () => {
-      const { capacity = {}, allocatable = {} } =
-        (await kubectl.json<Node>(["get", "node", "n1"])).status ?? {};
+      const { capacity = {}, allocatable = {} } = (await kubectl.api.get(nodes, "n1")).status ?? {};
       return (
         allocatable["pods"] === "30" && allocatable["cpu"] === `${Number(capacity["cpu"]) * 1000 - 250}m`
       );
@@ -247,7 +247,7 @@ describe("a node with a settings file", { skip }, () => {
       assert.deepEqual((await podStates()).sort(), expected);
       return true;
     });
-    const { status } = await kubectl.json<Pod>(["get", "pod", "once"]);
+    const { status } = await kubectl.api.get(pods, "once");
     assert.equal(status?.message, "Pod was terminated in response to imminent node shutdown.");
     assert.ok(status.conditions?.some(({ reason }) => reason === "TerminationByKubelet"));
     assert.match(await events("Shutdown"), /Shutdown manager detected shutdown event/);

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
 import { gzipSync } from "node:zlib";
+import * as resources from "#kube/kinds/resources.ts";
 import { imageRoots, unpackTar } from "#node/kubelet/images/ctr.ts";
 import { dockerArchive } from "#node/kubelet/images/docker-archive.ts";
 import { hostArchitecture } from "#node/kubelet/images/images.ts";
@@ -72,14 +73,14 @@ describe("an imported image", { skip }, () => {
       spec: { nodeName: "n1", containers: [{ name: "app", image: "site.test/app", imagePullPolicy }] },
     }));
     await lab.kubectl.waitForServiceAccount();
-    await lab.kubectl.apply(...pods);
+    await lab.api.apply(...pods);
     await waitFor(
       "the pull failures",
       async () => (await lab.kubectl.ok(["get", "pods"])).match(/Image/g)?.length === 3,
     );
     assert.match(await importOn("n2", app), /is shared\n/);
     await reaches("n3", app, "n2");
-    await lab.kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+    await lab.api.waitForAll(resources.pods, "Ready");
     await waitFor("the status", async () =>
       (await trivet("n3", "images", "status")).includes("on n1, n2, n3\n"),
     );
@@ -141,9 +142,7 @@ describe("an imported image", { skip }, () => {
   }
 
   const createReader = (name: string, ...images: string[]) =>
-    lab.kubectl.apply(
-      readerPod(name, images, { nodeName: "n3", restartPolicy: "Never", pullPolicy: "Never" }),
-    );
+    lab.api.apply(readerPod(name, images, { nodeName: "n3", restartPolicy: "Never", pullPolicy: "Never" }));
 
   test("is intact after a power cut, also if the cut comes before the flush", async () => {
     await trivet("n1", "images", "import", await partialArchive("shared:1", "shared,"));

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { statSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
+import { pods } from "#kube/kinds/resources.ts";
 import { isAlive, runtimeProcesses } from "#node/kubelet/containerd/processes.ts";
-import type { Pod } from "#node/kubelet/types.ts";
 import { openLab } from "#lab/lab.ts";
 import { launcher, skipUnlessSlow, waitFor } from "../harness/harness.ts";
 import { TestLab, ownDisks } from "../harness/lab.ts";
@@ -17,10 +17,10 @@ test(
     context.after(() => TestLab.down());
     const nodeName = await lab.leader();
     lab.useApiServer(lab.nodes.find(({ name }) => name !== nodeName)!.name);
-    const statusOf = async (name: string) => (await lab.kubectl.json<Pod>(["get", "pod", name])).status ?? {};
+    const statusOf = async (name: string) => (await lab.api.get(pods, name)).status ?? {};
     const start = async (name: string, spec: object) => {
       const placement = { nodeName, tolerations: [{ operator: "Exists" }] };
-      await lab.kubectl.apply({
+      await lab.api.apply({
         apiVersion: "v1",
         kind: "Pod",
         metadata: { name },
@@ -74,7 +74,7 @@ test("a node that boots without a quorum runs its static pods", { skip: skipUnle
   });
   await hosts.mustRun("n1", [launcher, "up", "--kubelet-config", settings]);
   const restarts = async () => {
-    const { status = {} } = await lab.kubectl.json<Pod>(["get", "pod", "own-n1"]);
+    const { status = {} } = await lab.api.get(pods, "own-n1");
     return isReady(status) && status.containerStatuses?.[0]?.restartCount;
   };
   await waitFor("the mirror pod", async () => (await restarts()) === 0);

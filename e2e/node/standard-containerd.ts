@@ -28,9 +28,9 @@ export async function checkStandardContainerd(
   const ownBlobs = () => readdirSync(blobs.replace("/var/lib/containerd", join(dir, "root")));
   const problems = async () => (await containerdLayoutProblems(dataDir)).map(({ cause }) => cause).join("\n");
   await kubectl.waitForServiceAccount();
-  await kubectl.apply(agentPod());
+  await kubectl.api.apply(agentPod());
   t.after(() => kubectl.ok(["delete", "pod/node-agent"]));
-  await kubectl.ok(["wait", "--for=condition=Ready", "pod/node-agent", "--timeout=180s"]);
+  await kubectl.api.waitForReadyPod("node-agent");
 
   await t.test("the host and pods find the socket, the blobs and the health port", async () => {
     assert.match(await must("ctr", ["namespaces", "list"]), /k8s\.io/);

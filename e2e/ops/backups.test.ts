@@ -147,7 +147,7 @@ describe("scheduled backups", { skip }, () => {
       await trivet(survivor, "status"),
       /warning: .*the backup failed: s3:\/\/backups\/shop .* refused/,
     );
-    assert.match(await lab.kubectl.ok(["get", "--raw", "/metrics"]), /^trivet_backup_failing 1$/m);
+    assert.match(await lab.api.text("/metrics"), /^trivet_backup_failing 1$/m);
     await waitFor("the event", async () =>
       /BackupFailed.*refused/.test(await lab.kubectl.ok(["get", "events"])),
     );

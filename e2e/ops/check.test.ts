@@ -5,6 +5,7 @@ import { existsSync, mkdtempSync, rmdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
+import { pods } from "#kube/kinds/resources.ts";
 import { findCniPlugins } from "#lib/host/paths.ts";
 import type { CheckResult } from "#ops/check/result.ts";
 import { demoImage } from "#ops/setup/demo.ts";
@@ -108,7 +109,7 @@ test(
 
       for (const { dataDir } of lab.nodes) preinstallNginx(join(dataDir, "ingress"));
       const pod = (name: string, spec: object, container: object) =>
-        kubectl.apply({
+        kubectl.api.apply({
           apiVersion: "v1",
           kind: "Pod",
           metadata: { name },
@@ -116,7 +117,8 @@ test(
         });
       await pod("mapped", { nodeName: "n1" }, { ports: [{ containerPort: 8080, hostPort: 443 }] });
       await pod("listening", { nodeName: "n2", hostNetwork: true }, { env: [{ name: "PORT", value: "80" }] });
-      await kubectl.ok(["wait", "--for=condition=Ready", "pod/mapped", "pod/listening"]);
+      await kubectl.api.waitForReadyPod("mapped");
+      await kubectl.api.waitForReadyPod("listening");
       for (const attempt of ["first", "repeated"]) {
         const { code, stdout, stderr } = await lab.exec("n1", "up", "--addons=ingress");
         assert.equal(code, 1, `the ${attempt} attempt printed: ${stdout}`);
@@ -129,7 +131,7 @@ test(
         const { code, stderr } = await lab.exec("n1", "enable", "ingress");
         assert.equal(code, 1);
         assert.match(stderr, cause);
-        await kubectl.ok(["delete", "pod", name, "--now"]);
+        await kubectl.api.delete(pods, name, { gracePeriodSeconds: 1 });
       }
       assert.equal((await lab.exec("n1", "enable", "ingress")).code, 0);
       assert.equal((await lab.exec("n1", "up", "--addons=ingress")).code, 0);

@@ -213,7 +213,7 @@ async function holdLock(name: string): Promise<() => void> {
 async function holdUpgradeLease(): Promise<() => Promise<void>> {
   const annotations = { "upgrade.trivet.dev/version": version };
   const metadata = { namespace: "kube-system", name: "trivet-upgrade", annotations };
-  await lab.kubectl.apply({
+  await lab.api.apply({
     apiVersion: "coordination.k8s.io/v1",
     kind: "Lease",
     metadata,

@@ -18,7 +18,7 @@ test(
     await lab.do("start", "n1");
     await waitFor("n1 to serve", async () => (await lab.kubectl.run(["get", "--raw", "/readyz"])).code === 0);
     const names = Array.from({ length: 600 }, (_, index) => `secret-${index}`);
-    await lab.kubectl.apply(
+    await lab.api.apply(
       ...names.map((name) => ({
         apiVersion: "v1",
         kind: "Secret",

@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { configMaps } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { hasKubectl, Kubectl, launcher, must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { filesWith } from "../harness/on-disk.ts";
@@ -40,17 +41,13 @@ describe("commands that inspect a running node", { skip }, () => {
 
   test("sql sees the latest acknowledged write, and earlier revisions with --at", async () => {
     await kubectl.ok(["create", "configmap", "colours", "--from-literal=sky=blue"]);
-    const { metadata } = await kubectl.json<{ metadata: { resourceVersion: string } }>([
-      "get",
-      "cm",
-      "colours",
-    ]);
+    const { metadata } = await kubectl.api.get(configMaps, "colours");
     await kubectl.ok(["patch", "cm", "colours", "-p", '{"data":{"sky":"grey"}}']);
     const query =
       "SELECT object ->> '$.data.sky' AS sky FROM objects WHERE kind = 'ConfigMap' AND name = 'colours'";
     assert.equal(await trivet("sql", query), "sky\ngrey\n");
     assert.deepEqual(JSON.parse(await trivet("sql", query, "--format", "json")), [{ sky: "grey" }]);
-    assert.equal(await trivet("sql", query, "--at", metadata.resourceVersion), "sky\nblue\n");
+    assert.equal(await trivet("sql", query, "--at", metadata.resourceVersion!), "sky\nblue\n");
     const wrong = await run(launcher, ["sql", "DROP TABLE history", "--data-dir", dataDir]);
     assert.equal(wrong.code, 1);
     assert.match(wrong.stderr, /^trivet: failed to run query: [^\n]+\n$/);
@@ -59,7 +56,7 @@ describe("commands that inspect a running node", { skip }, () => {
   test("history shows who changed which field, even for a deleted object", async () => {
     await kubectl.ok(["create", "configmap", "moods", "--from-literal=now=good"]);
     await kubectl.ok(["patch", "cm", "moods", "-p", '{"data":{"now":"bad"}}']);
-    await kubectl.ok(["delete", "cm", "moods"]);
+    await kubectl.api.delete(configMaps, "moods");
     const text = await trivet("history", "cm", "moods");
     assert.match(text, /^revision \d+ +20\S+Z +kubectl-create\n +oldest retained version\n/);
     assert.match(text, /kubectl-patch\n +data\.now: "good" -> "bad"\n/);

@@ -99,7 +99,7 @@ describe("local volumes", { skip }, () => {
     t.after(() => Promise.all([setAddon(null), kubectl("delete", "pvc/mirrored", "--ignore-not-found")]));
     await setAddon("enabled");
     await until("condition=ReplicatedStorageReady=False", "node", "--all");
-    await lab.kubectl.apply(claim("mirrored", "8Mi", { storageClassName: "replicated" }));
+    await lab.api.apply(claim("mirrored", "8Mi", { storageClassName: "replicated" }));
     const status = await trivet("n1", "status");
     assert.match(status, new RegExp(`Node n2 cannot store replicated volumes: ${cause}`));
     assert.match(status, /cannot always fail over: The datastore needs 3 voters/);
@@ -110,7 +110,7 @@ describe("local volumes", { skip }, () => {
 
   test("a PVC without a class gets an empty volume that any user can fill up to its size", async () => {
     const parameters = { fsType: "xfs", enforcement: "image" };
-    await lab.kubectl.apply(
+    await lab.api.apply(
       {
         apiVersion: "storage.k8s.io/v1",
         kind: "StorageClass",
@@ -148,7 +148,7 @@ describe("local volumes", { skip }, () => {
   test("a snapshot of a volume in use is restored into a larger one, and a block volume is cloned", async () => {
     await sh("plain", "rm /data/big; echo two > /data/file");
     const spec = { source: { persistentVolumeClaimName: "plain" } };
-    await lab.kubectl.apply({
+    await lab.api.apply({
       apiVersion: "snapshot.storage.k8s.io/v1",
       kind: "VolumeSnapshot",
       metadata: { name: "moment" },
@@ -157,7 +157,7 @@ describe("local volumes", { skip }, () => {
     await until("jsonpath={.status.readyToUse}=true", "volumesnapshot/moment");
     await sh("plain", "echo three > /data/file");
     const dataSource = { apiGroup: "snapshot.storage.k8s.io", kind: "VolumeSnapshot", name: "moment" };
-    await lab.kubectl.apply(
+    await lab.api.apply(
       claim("restored", "60Mi", { dataSource }),
       pod("restored", nobody),
       claim("twin", "4Mi", {
@@ -186,7 +186,7 @@ describe("local volumes", { skip }, () => {
     );
     if (status === "FileSystemResizePending") {
       await kubectl("delete", "pod", "plain");
-      await lab.kubectl.apply(pod("plain", nobody));
+      await lab.api.apply(pod("plain", nobody));
       await Promise.all([ready("plain"), waitForCapacity("plain", "100Mi")]);
     }
     assert.equal(
@@ -207,7 +207,7 @@ describe("local volumes", { skip }, () => {
       /default\/plain has become read-only: on node "n2"/,
     );
     await kubectl("delete", "pod", "plain");
-    await lab.kubectl.apply(pod("plain", nobody));
+    await lab.api.apply(pod("plain", nobody));
     await ready("plain");
     await sh("plain", "touch /data/file");
     await waitFor(
@@ -276,7 +276,7 @@ describe("local volumes", { skip }, () => {
   });
 
   test("a worker rejoins with its volumes, and an orphaned volume is adopted", async () => {
-    await lab.kubectl.apply(claim("kept", "8Mi"), pod("kept"));
+    await lab.api.apply(claim("kept", "8Mi"), pod("kept"));
     await ready("kept");
     await sh("kept", "echo precious >/data/file");
     const volume = await field("pvc/kept", ".spec.volumeName");
@@ -291,7 +291,7 @@ describe("local volumes", { skip }, () => {
       (await trivet("n1", "status")).includes(`trivet volumes adopt ${worker}/${volume}`),
     );
     await trivet("n1", "volumes", "adopt", volume);
-    await lab.kubectl.apply(pod("kept"));
+    await lab.api.apply(pod("kept"));
     await ready("kept");
     assert.match(await sh("kept", "cat /data/file"), /precious/);
     await kubectl("delete", "pod/kept", "pvc/kept", `pv/${volume}`, "--now");
@@ -303,7 +303,7 @@ describe("local volumes", { skip }, () => {
     "reset lists the volumes that it deletes, and leaves no loop device",
     { skip: skipUnlessSlow },
     async () => {
-      await lab.kubectl.apply(
+      await lab.api.apply(
         claim("plain", "20Mi"),
         pod("plain"),
         claim("raw", "4Mi", { volumeMode: "Block" }),

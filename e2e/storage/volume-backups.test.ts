@@ -77,7 +77,7 @@ describe("volume backups", { skip }, () => {
     minio = await startMinio(addressInLab);
     lab = await TestLab.up(1, 1);
     await kubectl("cordon", "n1");
-    await lab.kubectl.apply(database);
+    await lab.api.apply(database);
     await waitFor("the pod", () => write("one"));
   });
 
@@ -113,7 +113,7 @@ describe("volume backups", { skip }, () => {
     const volumes = [{ name: "data", persistentVolumeClaim: { claimName: "copy" } }];
     const spec = { nodeName: "n1", terminationGracePeriodSeconds: 1, containers: [container], volumes };
     await waitFor("the namespace", () =>
-      lab.kubectl.apply({
+      lab.api.apply({
         apiVersion: "v1",
         kind: "Pod",
         metadata: { namespace: "audit", name: "reader" },
@@ -164,8 +164,8 @@ describe("volume backups", { skip }, () => {
     };
     const policy = { matchConstraints: { resourceRules: [rule] }, validations: [{ expression: "false" }] };
     const binding = { policyName: metadata.name, validationActions: ["Deny"] };
-    await lab.kubectl.apply({ apiVersion, kind, metadata, spec: policy });
-    await lab.kubectl.apply({ apiVersion, kind: `${kind}Binding`, metadata, spec: binding });
+    await lab.api.apply({ apiVersion, kind, metadata, spec: policy });
+    await lab.api.apply({ apiVersion, kind: `${kind}Binding`, metadata, spec: binding });
     t.after(() => kubectl("delete", `${kind},${kind}Binding`, metadata.name));
     await kubectl("delete", "-n", "audit", "pod", "reader");
     const oldHandles = await handles();
@@ -222,7 +222,7 @@ test(
     const countSnapshots = (directory: string) => globSync(`${directory}/volumes-*/snapshots/*`).length;
     const storage = join(lab.node("n2").dataDir, "storage");
     await lab.kubectl.ok(["cordon", "n1"]);
-    await lab.kubectl.apply(database);
+    await lab.api.apply(database);
     await sh("echo one > /data/file");
     writeFileSync(`${shared}/passphrase`, passphrase, { mode: 0o600 });
     writeFileSync(

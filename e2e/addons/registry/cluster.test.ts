@@ -35,8 +35,8 @@ test(
         nodeName: "n3",
         containers: [{ name, image: "localhost:32000/shop", imagePullPolicy: "Always" }],
       };
-      await lab.kubectl.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
-      await lab.kubectl.ok(["wait", "--for=condition=Ready", `pod/${name}`, "--timeout=180s"]);
+      await lab.api.apply({ apiVersion: "v1", kind: "Pod", metadata: { name }, spec });
+      await lab.api.waitForReadyPod(name);
     }
 
     assert.match(await trivet("n2", "enable registry"), /docker push localhost:32000/);

@@ -59,7 +59,7 @@ export async function checkSingleSignOn(
     broken.test(await admin.ok(["get", "events", "--field-selector=reason=ConfigReloadFailed"])),
   );
   assert.match(
-    await admin.ok(["get", "--raw", "/metrics"]),
+    await admin.api.text("/metrics"),
     /authentication_config_controller_automatic_reloads_total.*"failure"/,
   );
   await jane.ok(["get", "services"]);

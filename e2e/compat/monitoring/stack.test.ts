@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { resolve } from "node:path";
 import { after, before, suite, test } from "node:test";
 import type { TestContext } from "node:test";
+import { customResourceDefinitions } from "#kube/kinds/resources.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { datastoreIdPath } from "#kube/kinds/storage/replicated-volume.ts";
 import { openRequest, send } from "#lib/http/request.ts";
@@ -168,15 +169,19 @@ async function waitForAlerts(...expected: string[]): Promise<void> {
 /** A lab has no DRBD, so this only records a first copy. The controller then finds no node for the second one. */
 async function createVolumeWithOneCopy(): Promise<void> {
   const { kubectl } = lab;
-  await kubectl.apply(replicatedVolumeCrd());
-  await kubectl.ok(["wait", "--for=condition=Established", "crd/replicatedvolumes.storage.trivet.dev"]);
-  await kubectl.apply({
+  await kubectl.api.apply(replicatedVolumeCrd());
+  await kubectl.api.waitForCondition(
+    customResourceDefinitions,
+    "replicatedvolumes.storage.trivet.dev",
+    "Established",
+  );
+  await kubectl.api.apply({
     apiVersion: "storage.trivet.dev/v1",
     kind: "ReplicatedVolume",
     metadata: { name: "data" },
     spec: { claim: "shop/data", storageClassName: "replicated", origin: "n1" },
   });
-  const { id: datastoreId } = JSON.parse(await kubectl.ok(["get", "--raw", datastoreIdPath])) as {
+  const { id: datastoreId } = JSON.parse(await kubectl.api.text(datastoreIdPath)) as {
     id: string;
   };
   const copySet = { datastoreId, epoch: 1, primary: "n1", current: ["n1"], nodes: ["n1"] };

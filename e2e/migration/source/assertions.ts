@@ -1,7 +1,8 @@
 /** Asserts that a cluster has the whole shop, and that a migration has left the source intact. */
 import assert from "node:assert/strict";
+import { jobs, persistentVolumeClaims, services } from "#kube/kinds/resources.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
-import type { PersistentVolumeClaim, Service } from "#kube/kinds/types/core-v1.d.ts";
+import type { Service } from "#kube/kinds/types/core-v1.d.ts";
 import { openRequest, send } from "#lib/http/request.ts";
 import type { BufferedResponse } from "#lib/http/request.ts";
 import { waitFor } from "../../harness/harness.ts";
@@ -108,7 +109,7 @@ export async function assertManageable(shop: Shop, { kubectl, address }: Cluster
     "--set=greeting=upgraded",
   );
   await waitForPage(shop, address, nodePortOf(shop), "upgraded");
-  await kubectl.ok(["wait", "-n", "shop", "job/report-now", "--for=condition=Complete", "--timeout=180s"]);
+  await kubectl.api.waitForCondition(jobs, "shop/report-now", "Complete");
   if (shop.source.distribution.name !== "k3s") return;
   assert.deepEqual(
     JSON.parse(await helm(kubectl, "get", "values", "-n", "shop", "banner", "-o", "json")),
@@ -143,7 +144,7 @@ function lastingFields({ kind, metadata, spec, status, data }: ShopObject): obje
 }
 
 async function assertVolumeEnlarged({ kubectl }: Cluster): Promise<void> {
-  const { status } = await kubectl.json<PersistentVolumeClaim>(["get", "pvc", "-n", "shop", "uploads"]);
+  const { status } = await kubectl.api.get(persistentVolumeClaims, "shop/uploads");
   assert.ok(
     quantityValue(status?.capacity?.["storage"] ?? 0) > quantityValue("40Mi"),
     "the PVC is smaller than its data",
@@ -156,7 +157,7 @@ async function assertVolumeEnlarged({ kubectl }: Cluster): Promise<void> {
 async function assertLoadBalancer(shop: Shop, { kubectl }: Cluster): Promise<void> {
   const addressOf = ({ status }: Service) => status?.loadBalancer?.ingress?.[0]?.ip;
   const address = await waitFor("the load balancer's address", async () =>
-    addressOf(await kubectl.json<Service>(["get", "service", "-n", "shop", "public"])),
+    addressOf(await kubectl.api.get(services, "shop/public")),
   );
   if (shop.source.distribution.name === "microk8s")
     assert.equal(address, addressOf(shop.objects["Service/public"] as Service));

@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { jobs } from "#kube/kinds/resources.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { buildPauseImage, pauseImageName } from "#node/kubelet/images/images.ts";
 import { waitFor } from "../../harness/harness.ts";
@@ -59,7 +60,7 @@ async function deploy(source: SourceCluster, databaseMiB: number): Promise<Shop>
 
   await waitFor("PostgreSQL", () => query(address, "select 1"));
   await fillDatabase(address, databaseMiB);
-  await kubectl.ok(["wait", "-n", "shop", "job/setup", "--for=condition=Complete", "--timeout=180s"]);
+  await kubectl.api.waitForCondition(jobs, "shop/setup", "Complete");
   const productsFile = await query(address, "select pg_relation_filepath('products')");
   const storage = { source, database, uploads, productsFile };
   const shop: Shop = {

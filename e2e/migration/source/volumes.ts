@@ -1,5 +1,5 @@
 /** Provisions volumes as the distributions' provisioners do, fills one with awkward files, and lists its content. */
-import type { PersistentVolumeClaim } from "#kube/kinds/types/core-v1.d.ts";
+import { persistentVolumeClaims } from "#kube/kinds/resources.ts";
 import { must, waitFor } from "../../harness/harness.ts";
 import type { SourceCluster } from "./cluster.ts";
 import { manifest } from "./manifests.ts";
@@ -18,7 +18,7 @@ export async function provision(
   node: string,
 ): Promise<SourceVolume> {
   const { metadata, spec } = await waitFor(`the PVC ${claim}`, () =>
-    source.kubectl.json<Required<PersistentVolumeClaim>>(["get", "pvc", "-n", namespace, claim]),
+    source.kubectl.api.get(persistentVolumeClaims, `${namespace}/${claim}`),
   );
   const { className, provisioner, directory } = source.distribution.storage;
   const isK3s = source.distribution.name === "k3s";

@@ -111,7 +111,7 @@ describe("pull secrets", { skip: missingContainers, concurrency: true }, () => {
       await secret("expired", "registry.test", "old"),
       await secret("url", "https://registry.test/v1/"),
     ];
-    await node.kubectl.apply({
+    await node.kubectl.api.apply({
       apiVersion: "v1",
       kind: "ServiceAccount",
       metadata: { name: "puller" },

@@ -9,10 +9,10 @@ import { ctr } from "#node/kubelet/images/ctr.ts";
 import { demoImageName, importArchive, removeImage } from "#node/kubelet/images/images.ts";
 import { AgentPaths } from "#node/kubelet/paths.ts";
 import { podOf } from "#node/kubelet/plan/pod-fixture.test-support.ts";
-import type { Node, Pod } from "#node/kubelet/types.ts";
+import type { Pod } from "#node/kubelet/types.ts";
 import { containerMounts } from "#node/kubelet/volumes/container-mounts.ts";
 import { quantityValue } from "#kube/kinds/quantity.ts";
-import { pods } from "#kube/kinds/resources.ts";
+import { configMaps, nodes, pods } from "#kube/kinds/resources.ts";
 import { mountTmpfs, mountsBelow } from "#node/volumes/mounts.ts";
 import { missingContainers } from "../../harness/containers.ts";
 import { kubectlPath, must, waitFor } from "../../harness/harness.ts";
@@ -49,7 +49,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
 
   /** Deletes a running pod, and checks that its files are removed before its API object. */
   async function remove({ metadata }: Pod): Promise<void> {
-    await node.kubectl.ok(["delete", "pod", metadata.name!]);
+    await node.kubectl.api.delete(pods, metadata.name!);
     assert.equal(existsSync(join(node.directory, "agent/pods", metadata.uid!)), false);
   }
 
@@ -137,7 +137,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
   });
 
   test("volumes that the kubelet writes are read-only, allow nested mounts, and update while another volume fails", async () => {
-    await node.kubectl.apply(
+    await node.kubectl.api.apply(
       configMap("gone", ""),
       configMap("settings", "one"),
       object("Secret", "keys", { stringData: { key: "secret" } }),
@@ -166,8 +166,8 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
       "touch /projected/x /map/x /secret/x /downward/x /map/file 2>&1 || true",
     );
     assert.equal(errors.match(/Read-only file system/g)?.length, 5, errors);
-    await node.kubectl.ok(["delete", "configmap", "gone"]);
-    await node.kubectl.apply(configMap("settings", "two"));
+    await node.kubectl.api.delete(configMaps, "gone");
+    await node.kubectl.api.apply(configMap("settings", "two"));
     await waitFor("the update", async () => (await node.sh("written", "cat /map/key")) === "two");
     assert.equal(
       await node.sh("written", "touch /map/deep/empty/x; cat /map/file /downward/key"),
@@ -178,7 +178,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
   });
 
   test("a volume is created only when a container mounts it, and keeps its files when their source is deleted", async () => {
-    await node.kubectl.apply(configMap("deleted", "kept"), configMap("for-later", "late"));
+    await node.kubectl.api.apply(configMap("deleted", "kept"), configMap("for-later", "late"));
     await node.run("thrifty", {
       volumes: [
         { name: "map", configMap: { name: "deleted" } },
@@ -191,7 +191,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
       ],
     });
     assert.equal(existsSync(join(node.directory, "unwanted")), false);
-    await node.kubectl.ok(["delete", "configmap", "deleted"]);
+    await node.kubectl.api.delete(configMaps, "deleted");
     await waitFor("the warning", async () =>
       (await node.kubectl.ok(["get", "events"])).includes('volume "map" : configmap "deleted" not found'),
     );
@@ -232,7 +232,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
       return node.sh(name, "for v in /v0 /v1 /v2; do echo $(($(stat -fc '%b * %S' $v) >> 20)); done | xargs");
     };
     const sizes = await Promise.all([mebibytes("limited", { memory: "64Mi" }), mebibytes("unlimited", {})]);
-    const { status } = await node.kubectl.json<Node>(["get", "node", nodeName]);
+    const { status } = await node.kubectl.api.get(nodes, nodeName);
     const all = Math.floor(quantityValue(status!.allocatable!["memory"]!) / 2 ** 20);
     assert.deepEqual(sizes, ["64 8 64\n", `${all} 8 ${all}\n`]);
   });
@@ -320,7 +320,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
     const here = {
       matchExpressions: [{ key: "kubernetes.io/hostname", operator: "In", values: [nodeName] }],
     };
-    await node.kubectl.apply(
+    await node.kubectl.api.apply(
       configMap("tick", "one"),
       object("PersistentVolume", "disk", {
         metadata: { name: "disk", annotations: { "pv.beta.kubernetes.io/gid": "44" } },
@@ -352,7 +352,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
       await node.sh("owner", `${statCommand}; chmod 400 /disk/precious; ! touch /view/x`),
       "660 9\n600 0\n",
     );
-    await node.kubectl.apply(configMap("tick", "two"));
+    await node.kubectl.api.apply(configMap("tick", "two"));
     await waitFor("another sync", async () => (await node.sh("owner", "cat /tick/key")) === "two");
     assert.equal(await node.sh("owner", statCommand), "400 9\n600 0\n");
     await assert.rejects(removeTree(disk), /disk\/point: the directory is a mount point/);
@@ -410,7 +410,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
       ],
     });
     const [main, wordy] = await waitFor("the pod to fail", async () => {
-      const { status } = await node.kubectl.json<Pod>(["get", "pod", "talker"]);
+      const { status } = await node.kubectl.api.get(pods, "talker");
       return status?.phase === "Failed" && status.containerStatuses;
     });
     assert.equal(main?.state?.terminated?.message, "a\ufffdb\n");
@@ -425,11 +425,10 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
       await readlink(join(node.varLog, link)),
       `${node.varLog}/pods/default_talker_${created.metadata.uid}/main/0.log`,
     );
-    const browse = (path: string) =>
-      node.kubectl.ok(["get", "--raw", `/api/v1/nodes/${nodeName}/proxy/logs/${path}`]);
+    const browse = (path: string) => node.kubectl.api.text(`/api/v1/nodes/${nodeName}/proxy/logs/${path}`);
     assert.match(await browse(""), /<a href="containers\/">containers\/<\/a>/);
     assert.match(await browse(link), /stdout F a.b\n$/);
-    await node.kubectl.ok(["delete", "pod", "talker"]);
+    await node.kubectl.api.delete(pods, "talker");
     // The API server deletes a terminated pod without waiting for its node.
     const files = join(node.directory, "agent/pods", created.metadata.uid!);
     await waitFor("the pod's files to be removed", () => !existsSync(files));

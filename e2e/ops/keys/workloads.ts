@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { existsSync, realpathSync } from "node:fs";
-import type { Pod } from "#kube/kinds/types/core-v1.d.ts";
+import * as resources from "#kube/kinds/resources.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { kubectlPath, waitFor } from "../../harness/harness.ts";
 import type { Cluster } from "./cluster.ts";
@@ -23,7 +23,7 @@ export async function startWorkloads(cluster: Cluster): Promise<void> {
   const kubectl = cluster.kubectl();
   const metadata = { name: "shop" };
   await kubectl.waitForServiceAccount();
-  await kubectl.apply(
+  await kubectl.api.apply(
     { apiVersion: "v1", kind: "Secret", metadata, stringData: { password: "before any rotation" } },
     {
       apiVersion: "v1",
@@ -33,7 +33,7 @@ export async function startWorkloads(cluster: Cluster): Promise<void> {
     },
     ...cluster.nodes("control-plane", "worker").map(podOn),
   );
-  await kubectl.ok(["wait", "--for=condition=Ready", "pods", "--all", "--timeout=180s"]);
+  await kubectl.api.waitForAll(resources.pods, "Ready");
   await waitForWorkloads(cluster);
 }
 
@@ -50,7 +50,7 @@ export async function waitForWorkloads(cluster: Cluster): Promise<void> {
   await Promise.all(waits);
   for (const node of cluster.nodes("control-plane")) {
     const kubectl = cluster.kubectl(node);
-    await waitFor(`${node} to serve`, () => kubectl.ok(["get", "--raw", "/readyz"]));
+    await waitFor(`${node} to serve`, () => kubectl.api.text("/readyz"));
     const password = await kubectl.ok(["get", "secret", "shop", "-o", "jsonpath={.data.password}"]);
     assert.equal(atob(password), "before any rotation");
     assert.equal(await kubectl.ok(["exec", pods.at(-1)!, "-c", "web", "--", "echo", "hello"]), "hello\n");
@@ -63,7 +63,7 @@ export function readDisturbances(cluster: Cluster): Promise<object[]> {
   return Promise.all(
     podsOf(cluster).map(async (pod) => ({
       pod,
-      containers: (await kubectl.json<Pod>(["get", "pod", pod])).status!.containerStatuses!.map(
+      containers: (await kubectl.api.get(resources.pods, pod)).status!.containerStatuses!.map(
         ({ containerID }) => containerID,
       ),
       failures: (await clientLog(cluster, pod)).replaceAll("ok\n", ""),

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
+import { nodes } from "#kube/kinds/resources.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { launcher, root, skipUnlessSlow, waitFor } from "../../harness/harness.ts";
 import { TestLab } from "../../harness/lab.ts";
@@ -108,9 +109,9 @@ test(
       assert.equal((await mountsOn(node)).length, 2);
     };
     await kubectl.ok(["cordon", "n1"]);
-    await kubectl.apply(...manifests);
+    await kubectl.api.apply(...manifests);
     await attachTo("n2");
-    const metrics = () => kubectl.ok(["get", "--raw", "/api/v1/nodes/n2/proxy/metrics"]);
+    const metrics = () => kubectl.api.text("/api/v1/nodes/n2/proxy/metrics");
     await waitFor("the volume's metrics", async () =>
       /^kubelet_volume_stats_capacity_bytes\{.*"data".* [1-9]/m.test(await metrics()),
     );
@@ -122,7 +123,7 @@ test(
 
     await kubectl.ok(["uncordon", "n1"]);
     assert.equal((await lab.exec("n1", "enable", "fencing")).code, 0);
-    await kubectl.ok(["wait", "node", "--all", "--for=condition=FencingReady", "--timeout=180s"]);
+    await kubectl.api.waitForAll(nodes, "FencingReady");
     await lab.do("partition", "n2");
     await attachTo("n1");
     assert.deepEqual(await mountsOn("n2"), []);
