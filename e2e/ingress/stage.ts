@@ -13,8 +13,6 @@ import { needs } from "#lib/testing/needs.test-support.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
-import { writeSetting } from "#kube/client/cluster-settings.ts";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { ResourceName } from "#kube/client/types.ts";
@@ -74,7 +72,6 @@ export async function startStage() {
     conditions: [{ type: "Ready", status: "True" }],
   };
   await client.create(builtIn.Node, { metadata: { name: "one" }, status });
-  await writeSetting(client, clusterSettings.nginxRules, true);
   const addon = ingressAddon({
     dir,
     clusterDomain: "cluster.local",

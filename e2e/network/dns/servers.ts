@@ -4,9 +4,8 @@ import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
-import { customDnsName, dnsSettingsName, settingsName } from "#kube/contracts/settings.ts";
+import { customDnsName, dnsSettingsName } from "#kube/contracts/settings.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { listen } from "#network/dns/listener.ts";
 import type { MessageHandler } from "#network/dns/listener.ts";
@@ -38,7 +37,6 @@ export async function startTrivet(
     spec: { clusterIP: "127.9.0.100" },
   });
   const maps = {
-    [settingsName]: { [clusterSettings.customDns.key]: "on" },
     [dnsSettingsName]: settings,
     [customDnsName]: { ...custom, ...readiness },
   };

@@ -8,7 +8,6 @@ import type { SharedViewOptions } from "#control-plane/manager/shared-view.ts";
 import type { NodeStatus, PodSpec } from "#kube/kinds/types/core-v1.d.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { IndexedInformer } from "#kube/client/informer.ts";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { servingPorts } from "#kube/kinds/core/host-ports.ts";
 import { apiVersionOf } from "#kube/kinds/object.ts";
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
@@ -33,7 +32,7 @@ interface CrdVersions extends KubeObject {
 
 /** The cached keys of Secrets and ConfigMaps. The last three hold the add-on states and the load balancer pool. */
 const cachedDataKeys =
-  /^(tls\.crt|tls\.key|ca\.crt|auth|acme-.*|hostname-claims|ingress|loadbalancer|loadBalancerPool)$/;
+  /^(tls\.crt|tls\.key|ca\.crt|auth|acme-.*|hostname-claims|ingress|loadbalancer|load-balancer-pool|loadBalancerPool)$/;
 
 /** These kinds are needed only for an `auth-url` or ExternalName that points to a Service in another namespace. */
 function isWatchedOnDemand(kind: string): kind is "Pod" | "NetworkPolicy" {
@@ -150,7 +149,7 @@ export function serviceOf(slice: KubeObject): string {
 }
 
 function isCachedKey(key: string): boolean {
-  return cachedDataKeys.test(key) || nginxSettingKeys.includes(key) || key === clusterSettings.nginxRules.key;
+  return cachedDataKeys.test(key) || nginxSettingKeys.includes(key);
 }
 
 function trimObject(object: KubeObject, keepsKey = isCachedKey): KubeObject {

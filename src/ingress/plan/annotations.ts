@@ -86,12 +86,6 @@ export class Annotations {
     return undefined;
   }
 
-  /** Hides an annotation from all later reads, with a warning. */
-  ignore(name: string, reason: string): void {
-    const key = this.#keyOf(name);
-    if (this.#values.delete(key)) this.warn(key, `${reason}: the annotation is ignored`);
-  }
-
   warn(key: string, message: string): undefined {
     if (this.problems.length < problemsMax)
       this.problems.push(new Problem("InvalidAnnotation", `${key} ${message}`));

@@ -12,7 +12,6 @@ import { Budgets, fairShare } from "./budgets.ts";
 import { CertificateLoads } from "./certificate-loads.ts";
 import { parseHeaderLimits } from "./header-limits.ts";
 import type { Candidate, Endpoint, Frame, Port, ServerName, Stream, Table } from "./model.ts";
-import { hasNginxRules } from "./nginx-rules.ts";
 import { HostnameOwners, routeSubjectOf } from "./owners.ts";
 import type { Seniority } from "./owners.ts";
 import { anyHostname, coveringHostnames } from "./patterns.ts";
@@ -63,7 +62,6 @@ const causesMax = 5;
 
 export class Draft {
   readonly view: View;
-  readonly hasNginxRules: boolean;
   readonly owners: HostnameOwners;
   readonly budgets = new Budgets();
   readonly certificateLoads = new CertificateLoads((file) => this.#entries.get(`file ${file}`) as string);
@@ -84,7 +82,6 @@ export class Draft {
 
   constructor(view: View, seniority: Seniority) {
     this.view = view;
-    this.hasNginxRules = hasNginxRules(view);
     this.owners = new HostnameOwners(seniority);
     this.open(httpPort, false);
     this.open(httpsPort, true);

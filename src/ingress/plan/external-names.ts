@@ -4,7 +4,6 @@
  */
 import type { ServicePort } from "#kube/kinds/types/core-v1.d.ts";
 import { sliceManager } from "../names.ts";
-import { hasNginxRules, requiresNginxRules } from "./nginx-rules.ts";
 import { keyOf, Problem } from "./view.ts";
 import type { Objects, View } from "./view.ts";
 
@@ -29,7 +28,6 @@ export function followExternalName(
     return reject(
       `is not NAME.NAMESPACE.svc.${clusterDomain}: for a server outside the cluster, use a Service with an EndpointSlice`,
     );
-  if (!hasNginxRules(view)) return reject(requiresNginxRules);
   const serviceKey = `${namespace}/${name}`;
   // Such a request could loop, and would pass source ranges with the address of a node.
   if (

@@ -72,11 +72,7 @@ export function winningClaims(
  * In ingress-nginx, one Ingress enables regular expressions for its whole host. Here only the host's owner does so for
  * other namespaces, so that a tenant cannot change the meaning of another tenant's paths.
  */
-function regexHostLookup(
-  { owners, hasNginxRules }: Draft,
-  mains: ParsedIngress[],
-): (ingress: ParsedIngress) => string[] {
-  if (!hasNginxRules) return () => [];
+function regexHostLookup({ owners }: Draft, mains: ParsedIngress[]): (ingress: ParsedIngress) => string[] {
   const namespacesByHost = new Map<string, Set<string>>();
   for (const { object, hosts } of mains.filter(({ options }) => options.usesRegex))
     for (const host of hosts) namespacesByHost.getOrInsert(host, new Set()).add(namespaceOf(object));

@@ -41,8 +41,7 @@ const certifiedNames = new WeakMap<KeyPair, Set<string>>();
 export function admitIngresses(draft: Draft): Ingresses {
   const { owners, budgets } = draft;
   const { managed, classless } = selectIngresses(draft);
-  const parse = (object: Ingress): ParsedIngress => parseIngress(object, draft.hasNginxRules);
-  const { admitted = [], oversized = [] } = Object.groupBy(managed.map(parse), ({ object, bytes }) => {
+  const { admitted = [], oversized = [] } = Object.groupBy(managed.map(parseIngress), ({ object, bytes }) => {
     const overBudget = budgets.charge(object, bytes);
     if (overBudget) draft.reportClosed(object, overBudget, "the Ingress is not served");
     return overBudget ? "oversized" : "admitted";
@@ -57,7 +56,7 @@ export function admitIngresses(draft: Draft): Ingresses {
   }
   // Keep existing claims. Neither a mistake nor the removal of the class while the add-on is disabled may release
   // hostnames.
-  for (const ingress of [...oversized, ...classless.map(parse)])
+  for (const ingress of [...oversized, ...classless.map(parseIngress)])
     for (const host of [...ingress.hosts, ...otherHostsOf(ingress)]) owners.retain(host, ingress.object);
   return { admitted, oversized };
 }

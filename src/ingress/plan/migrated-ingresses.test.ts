@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { acmeAnnotation, ingressMetadata, sliceManager, traefikControllerName } from "../names.ts";
-import { frameOf, planOf, settingsMetadata } from "./plan.test-support.ts";
+import { frameOf, planOf } from "./plan.test-support.ts";
 import type { Plan } from "./plan.ts";
 import { app, outcomeOf, readySlice } from "./requests.test-support.ts";
 
@@ -132,7 +132,7 @@ test("proxies are trusted only on request, and invalid settings are reported", (
   }
 });
 
-test("an upgraded cluster admits no further requests until it opts in", () => {
+test("satisfy, a host's regular expressions and ExternalName backends admit requests as in ingress-nginx", () => {
   const lan = "10.0.0.0/8";
   const objects = [
     named("Secret", "a/users", { data: { auth: "ann:{SHA}x" } }),
@@ -141,7 +141,6 @@ test("an upgraded cluster admits no further requests until it opts in", () => {
       "allowlist-source-range": lan,
       "auth-secret": "users",
     }),
-    ...app("a/limited", ["limited/"], { "limit-rps": "1", "limit-whitelist": lan }),
     ...app("a/site", ["h/(.*)"], { "use-regex": "true", "auth-secret": "users" }),
     ...app("a/api", ["h/api/v[0-9]+"]),
     app("b/alias", ["alias/"])[0]!,
@@ -150,13 +149,4 @@ test("an upgraded cluster admits no further requests until it opts in", () => {
   const outcomes = (result: Plan): string[] =>
     ["either/", "h/api/v2", "alias/"].map((url) => outcomeOf(result, url));
   assert.deepEqual(outcomes(planOf(...objects)), ["401", "a/api", "a/web"]);
-  const upgraded = planOf(...objects, { kind: "ConfigMap", metadata: settingsMetadata });
-  assert.deepEqual(outcomes(upgraded), ["403", "401", "503"]);
-  assert.doesNotMatch([...upgraded.table.values()].join(), /exempt/);
-  assert.deepEqual(upgraded.warnings.map(({ object }) => object.metadata.name!).sort(), [
-    "alias",
-    "api",
-    "either",
-    "limited",
-  ]);
 });

@@ -9,7 +9,6 @@ import { entryBytes, sizeOf, sumOf } from "./budgets.ts";
 import { accessControlOf } from "./ingress-auth.ts";
 import { parseIngressOptions } from "./ingress-options.ts";
 import type { IngressOptions } from "./ingress-options.ts";
-import { requiresNginxRules } from "./nginx-rules.ts";
 import { anyHostname } from "./patterns.ts";
 import { restrictsAccess } from "./sites.ts";
 import type { HostProtection, Protection } from "./sites.ts";
@@ -28,9 +27,7 @@ export interface ParsedIngress {
   bytes: number;
 }
 
-/** Keyed by the setting of `nginx-rules.ts`. */
-const caches = new Map<boolean, WeakMap<Ingress, ParsedIngress>>();
-const relaxingAnnotations = ["satisfy", "limit-allowlist", "limit-whitelist"];
+const cache = new WeakMap<Ingress, ParsedIngress>();
 
 /**
  * Checking one `tls` entry against one host counts as this many bytes, so that the size limit also bounds that work.
@@ -38,14 +35,12 @@ const relaxingAnnotations = ["satisfy", "limit-allowlist", "limit-whitelist"];
 const certificateCheckBytes = 16;
 const serverNameBytes = 200;
 
-export function parseIngress(object: Ingress, hasNginxRules: boolean): ParsedIngress {
-  const cache = caches.getOrInsertComputed(hasNginxRules, () => new WeakMap());
-  return cache.getOrInsertComputed(object, () => parse(object, hasNginxRules));
+export function parseIngress(object: Ingress): ParsedIngress {
+  return cache.getOrInsertComputed(object, parse);
 }
 
-function parse(object: Ingress, hasNginxRules: boolean): ParsedIngress {
+function parse(object: Ingress): ParsedIngress {
   const annotations = new Annotations(object);
-  if (!hasNginxRules) for (const name of relaxingAnnotations) annotations.ignore(name, requiresNginxRules);
   const options = parseIngressOptions(annotations, keyOf(object));
   const { hostWide, ...access } = accessControlOf(annotations, namespaceOf(object));
   annotations.rejectUnread();

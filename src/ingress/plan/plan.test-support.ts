@@ -1,10 +1,8 @@
 /**
  * Computes the ingress controller's output (a plan: the routing table and statuses) from a list of objects, and
- * provides common test objects. Every cluster has the Service `a/web`, and by default the settings of a new cluster.
+ * provides common test objects. Every cluster has the Service `a/web`.
  */
 import { hash } from "node:crypto";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { controllerName } from "../names.ts";
 import { gatewayGroup } from "./gateway-api.ts";
@@ -25,7 +23,6 @@ export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects:
     { kind: "IngressClass", metadata: { name: "c" }, spec: { controller: controllerName } },
     web,
     ...objects,
-    { kind: "ConfigMap", metadata: settingsMetadata, data: { [clusterSettings.nginxRules.key]: "on" } },
   ];
   const byKind = Map.groupBy(all, ({ kind }) => kind);
   const list = (kind: string) => (byKind.get(kind) ?? []) as never[];
@@ -43,8 +40,6 @@ export function planAfter(last: Pick<Plan, "seniority"> | undefined, ...objects:
   };
   return plan(view, { seniority: last?.seniority ?? new Map() });
 }
-
-export const settingsMetadata = { namespace: settingsNamespace, name: settingsName };
 
 export const web = {
   kind: "Service",

@@ -44,7 +44,7 @@ fuzzParsers(1000, {
     parse(text) {
       const lines = text.split("\n").map((line) => /^([\w-]{0,63})=?(.*)/s.exec(line)!);
       const annotations = Object.fromEntries(lines.map(([, name, value]) => [nginxPrefix + name, value!]));
-      parseIngress({ metadata: { name: "a", namespace: "b", annotations } }, true);
+      parseIngress({ metadata: { name: "a", namespace: "b", annotations } });
     },
   },
   "the regular expression of a path": {

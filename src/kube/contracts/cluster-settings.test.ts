@@ -23,7 +23,6 @@ test("an invalid value leaves protections on, and everything else at its default
       "audit-log": true,
       "priority-and-fairness": true,
       "private-images": true,
-      "huge-page-limits": true,
       "vxlan-filter": true,
       "volume-trash": "24h",
       "undo-history": "7d",

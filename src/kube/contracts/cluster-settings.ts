@@ -32,13 +32,6 @@ export const clusterSettings = {
     ...onInNewClusters,
     safe: true,
   }),
-  hugePageLimits: setting<boolean>({
-    key: "huge-page-limits",
-    description: "Denies huge pages to containers that request none",
-    caution: "New containers that use huge pages without a request fail.",
-    ...onInNewClusters,
-    safe: true,
-  }),
   vxlanFilter: setting<boolean>({
     key: "vxlan-filter",
     description: "Accepts the pod network's VXLAN packets only from the addresses of current nodes",
@@ -124,11 +117,6 @@ export const clusterSettings = {
     ),
     default: undefined,
   }),
-  loadBalancerFinalizer: setting<boolean>({
-    key: "load-balancer-finalizer",
-    description: "Keeps a deleted LoadBalancer Service until its addresses are withdrawn",
-    ...onInNewClusters,
-  }),
   cronJobTimeZone: setting<string>({
     key: "cronjob-time-zone",
     description: "The time zone of CronJobs without spec.timeZone",
@@ -146,24 +134,6 @@ export const clusterSettings = {
     },
     default: "*",
   }),
-  policyAliases: setting<boolean>({
-    key: "network-policy-aliases",
-    description: "Lets NetworkPolicies select the ingress proxy by labels, and the API server by port 6443",
-    caution: "Existing policies may then allow more traffic.",
-    ...onInNewClusters,
-  }),
-  nginxRules: setting<boolean>({
-    key: "ingress-nginx-rules",
-    description: "Applies the rules of ingress-nginx that admit additional requests",
-    caution:
-      'First review Ingresses with "satisfy: any", limit-whitelist, use-regex or ExternalName backends.',
-    ...onInNewClusters,
-  }),
-  customDns: setting<boolean>({
-    key: "coredns-custom",
-    description: "Applies the ConfigMap coredns-custom",
-    ...onInNewClusters,
-  }),
 };
 
 const all: ConfigKey[] = Object.values(clusterSettings);
@@ -179,8 +149,6 @@ export const settingsRules: ConfigMapRules = {
 export function protectionsOn(data: ConfigData): string[] {
   return protections.map(({ key }) => key).filter((key) => (data[key] ?? "off") !== "off");
 }
-
-export const customDnsDisabled = `all keys are ignored in this cluster; to apply them, run: ${commandToSet(clusterSettings.customDns, true)}`;
 
 /** Returns the command that changes a setting, for messages. */
 export function commandToSet<T>({ key, type }: ConfigKey<T>, value: NonNullable<T>): string {

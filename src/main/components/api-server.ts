@@ -19,7 +19,6 @@ import { createBackupRoute } from "#cluster/recovery/backup.ts";
 import type { BackupOptions } from "#cluster/recovery/backup.ts";
 import { createRecoveryRoute } from "#cluster/recovery/recovery.ts";
 import { tokenIssuer } from "#cluster/state/identity.ts";
-import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import { networkPolicyWarnings } from "#apiserver/admission/network-policy/plugin.ts";
 import { trivetConfigMaps } from "#apiserver/admission/trivet-config-maps.ts";
 import { undoManager } from "#ops/undo/plan/step.ts";
@@ -60,7 +59,7 @@ export async function startApiServer(
   lifecycle.add("configuration reloader", files.reloader);
   const encryption = lifecycle.add("encryption", await startNodeEncryption(node, files));
   const settingsWarnings = new SettingsWarnings(() => server.registry);
-  const rules = configMapRules(() => cachedSettings(server.registry), identity.settings.clusterDomain);
+  const rules = configMapRules(identity.settings.clusterDomain);
   const cluster = managementOptions(node, phase, async () => [
     ...encryptionWarnings(encryption, server.registry),
     ...admissionWarnings(identity.name, files.flags["disable-admission-plugins"]),

@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { trivetConfigMaps } from "#apiserver/admission/trivet-config-maps.ts";
-import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
 import { createClient } from "#kube/client/client.ts";
@@ -18,7 +17,7 @@ export async function start(t: TestContext) {
   const backend = new MemoryBackend();
   const journal = mkdtempDisposableSync(join(tmpdir(), "trivet-journal-"));
   const warnings = new SettingsWarnings(() => server.registry);
-  const rules = configMapRules(() => cachedSettings(server.registry), "cluster.local");
+  const rules = configMapRules("cluster.local");
   const enforced = new Map(rules);
   const server: ApiServer = testServer({
     backend,

@@ -1,20 +1,19 @@
 /** Lists the ConfigMaps that Trivet reads, with their rules. Each parser is loaded only if its ConfigMap exists. */
 import { addonsRules } from "#addons/manager/state.ts";
 import type { RuleLoaders } from "#apiserver/admission/trivet-config-maps.ts";
-import { clusterSettings, customDnsDisabled, settingsRules } from "#kube/contracts/cluster-settings.ts";
-import { valueIn } from "#kube/contracts/config-key.ts";
-import type { ConfigData, ConfigMapRules } from "#kube/contracts/config-key.ts";
+import { settingsRules } from "#kube/contracts/cluster-settings.ts";
+import type { ConfigMapRules } from "#kube/contracts/config-key.ts";
 import { addonsName, customDnsName, dnsSettingsName, settingsName } from "#kube/contracts/settings.ts";
 import { catalogueName, catalogueRules } from "#kube/contracts/shared-images.ts";
 import { dnsRules } from "#network/dns/settings.ts";
 
-export function configMapRules(settings: () => ConfigData | undefined, clusterDomain: string): RuleLoaders {
+export function configMapRules(clusterDomain: string): RuleLoaders {
   return new Map([
     [settingsName, async () => settingsRules],
     [addonsName, async () => addonsRules],
     [catalogueName, async () => catalogueRules],
     [dnsSettingsName, async () => dnsRules(clusterDomain)],
-    [customDnsName, () => customDnsRules(valueIn(settings(), clusterSettings.customDns), clusterDomain)],
+    [customDnsName, () => customDnsRules(clusterDomain)],
     ["trivet-ingress", async () => (await import("#ingress/plan/settings.ts")).settingsRules],
     ["trivet-ingress-acme", async () => (await import("#ingress/acme/ledger.ts")).ledgerRules],
     ["trivet-ingress-hostnames", async () => (await import("#ingress/control/seniority-record.ts")).rules],
@@ -24,11 +23,11 @@ export function configMapRules(settings: () => ConfigData | undefined, clusterDo
 }
 
 /** The format belongs to CoreDNS, so a directive that Trivet cannot apply is not an error. */
-async function customDnsRules(isApplied: boolean, clusterDomain: string): Promise<ConfigMapRules> {
-  const parser = isApplied ? await import("#network/dns/custom/server-blocks.ts") : undefined;
+async function customDnsRules(clusterDomain: string): Promise<ConfigMapRules> {
+  const { readCustomConfig } = await import("#network/dns/custom/server-blocks.ts");
   return {
     errorsOf: () => [],
-    warningsOf: (data) => parser?.readCustomConfig(data, clusterDomain).problems ?? [customDnsDisabled],
+    warningsOf: (data) => readCustomConfig(data, clusterDomain).problems,
     isUserOwned: true,
   };
 }

@@ -1,7 +1,5 @@
 /** Translates the source's CoreDNS configuration into the ConfigMaps of Trivet's DNS. */
-import { valueIn } from "#kube/contracts/config-key.ts";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { customDnsName, dnsSettingsName, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { customDnsName, dnsSettingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -18,11 +16,9 @@ export function translateDns(draft: Draft): void {
   const [main, custom] = ["coredns", customDnsName].map((name) =>
     draft.source.get("ConfigMap", "kube-system", name),
   );
-  const settings = dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName));
-  const appliesCustom = draft.target.objects.length === 0 || valueIn(settings, clusterSettings.customDns);
-  if (custom !== undefined && appliesCustom) copyCustomConfig(draft, custom);
+  if (custom !== undefined) copyCustomConfig(draft, custom);
   checkDnsAddress(draft);
-  translateCorefile(draft, main, appliesCustom ? undefined : custom);
+  translateCorefile(draft, main);
 }
 
 function copyCustomConfig(draft: Draft, custom: KubeObject): void {
@@ -41,14 +37,9 @@ function copyCustomConfig(draft: Draft, custom: KubeObject): void {
     );
 }
 
-function translateCorefile(draft: Draft, main: KubeObject | undefined, custom: KubeObject | undefined): void {
-  const origins = [main, custom].filter((each) => each !== undefined);
-  const imported = Object.entries(dataOf(custom))
-    .filter(([file]) => /\.(server|override)$/.test(file))
-    .map(([file, text]) => (file.endsWith(".override") ? `. {\n${text}\n}` : text));
-  const { forwarders, hosts, untranslated } = readCorefile(
-    [dataOf(main)["Corefile"], ...imported].join("\n"),
-  );
+function translateCorefile(draft: Draft, main: KubeObject | undefined): void {
+  const origins = main === undefined ? [] : [main];
+  const { forwarders, hosts, untranslated } = readCorefile(dataOf(main)["Corefile"] ?? "");
   if (untranslated.length > 0)
     draft.report(
       origins,

@@ -2,10 +2,7 @@
 import { hash } from "node:crypto";
 import { className, controllerName, ignoreAnnotation } from "#ingress/names.ts";
 import { plan } from "#ingress/plan/plan.ts";
-import { keyOf } from "#ingress/plan/view.ts";
 import type { Kind, View } from "#ingress/plan/view.ts";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { specOf } from "#ops/undo/plan/data-graph.ts";
 import type { Draft } from "./draft.ts";
@@ -48,12 +45,7 @@ function viewOf(draft: Draft, ingresses: readonly KubeObject[]): View {
       spec: { ...specOf<object>(each), ingressClassName: className },
     })),
   };
-  const newSettings = {
-    metadata: { namespace: settingsNamespace, name: settingsName },
-    data: { [clusterSettings.nginxRules.key]: "on" },
-  };
   const find = (kind: Kind, key: string): KubeObject | undefined => {
-    if (key === keyOf(newSettings) && draft.target.objects.length === 0) return newSettings;
     const [namespace, name] = key.split("/");
     const object =
       draft.copyOf(draft.source.get(kind, namespace, name))?.object ??

@@ -2,10 +2,7 @@
 import { className } from "#ingress/names.ts";
 import { nginxPrefix } from "#ingress/plan/annotation-names.ts";
 import { compatibilityClasses } from "#kube/contracts/compatibility-classes.ts";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { valueIn } from "#kube/contracts/config-key.ts";
 import { type AliasView, selectsProxy } from "#kube/contracts/policy-aliases.ts";
-import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { defaultIngressClass } from "#kube/kinds/default-class.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -109,7 +106,7 @@ function checkPolicies(draft: Draft, controllers: readonly KubeObject[]): void {
     );
   const aliases = aliasesAfter(draft);
   const losesProxy = (peers: NetworkPolicyPeer[] = []): boolean =>
-    peers.some(selectsController) && !peers.some((peer) => aliases && selectsProxy(peer, aliases));
+    peers.some(selectsController) && !peers.some((peer) => selectsProxy(peer, aliases));
   draft.report(
     draft
       .objects<NetworkPolicy>("NetworkPolicy.networking.k8s.io")
@@ -119,10 +116,8 @@ function checkPolicies(draft: Draft, controllers: readonly KubeObject[]): void {
   );
 }
 
-/** Describes the cluster after the migration. Returns undefined if its policies cannot select the proxy. */
-function aliasesAfter(draft: Draft): AliasView | undefined {
-  const settings = dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName));
-  if (draft.target.objects.length > 0 && !valueIn(settings, clusterSettings.policyAliases)) return undefined;
+/** Describes the cluster after the migration. */
+function aliasesAfter(draft: Draft): AliasView {
   const all = (type: string): KubeObject[] => [...draft.target.list(type), ...draft.objects(type)];
   return {
     namespaceLabels: (name) => all("Namespace").find((each) => nameOf(each) === name)?.metadata.labels,

@@ -320,18 +320,12 @@ test("the Corefile's servers and hosts are translated, and other directives are 
     }
     forward . 192.0.2.53 [2001:db8::53]:5353
   }
-  import /etc/coredns/custom/*.server`;
-  const custom = {
-    "a.server":
-      "corp.example.:53, lan {\r\n forward . 192.0.2.54\r\n}\r\nsafe { forward . tls://192.0.2.55 }",
-    "b.override": "rewrite name a b",
-  };
-  const objects = [
-    make("ConfigMap kube-system/coredns", { data: { Corefile } }),
-    make("ConfigMap kube-system/coredns-custom", { data: custom }),
-  ];
-  const upgraded = snapshot(make("ConfigMap kube-system/trivet-settings"));
-  const plan = planFor(objects, { target: upgraded });
+  import /etc/coredns/custom/*.server
+  corp.example.:53, lan {\r\n forward . 192.0.2.54\r\n}\r\nsafe { forward . tls://192.0.2.55 }
+  . {
+    rewrite name a b
+  }`;
+  const plan = planFor([make("ConfigMap kube-system/coredns", { data: { Corefile } })]);
   assert.deepEqual(fieldOf(plan, "kube-dns", "data"), {
     upstreamNameservers: '["192.0.2.53","[2001:db8::53]:5353"]',
     stubDomains: '{"corp.example":["192.0.2.54"],"lan":["192.0.2.54"]}',
@@ -595,8 +589,6 @@ test("the report names the routes that Trivet's ingress would not serve", () => 
     }),
   ];
   assert.deepEqual(reported(planFor(objects), /./), ["private", "sso", "nas"]);
-  const upgraded = snapshot(make("ConfigMap kube-system/trivet-settings"));
-  assert.deepEqual(reported(planFor(objects, { target: upgraded }), /ingress-nginx-rules/), ["web"]);
 });
 
 test("Traefik moves if anything depends on its own features", () => {

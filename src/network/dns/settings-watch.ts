@@ -3,12 +3,7 @@ import type { Clock, Logger } from "#lib/base/ports.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
-import {
-  customDnsName,
-  dnsSettingsName,
-  settingsName,
-  settingsNamespace as namespace,
-} from "#kube/contracts/settings.ts";
+import { customDnsName, dnsSettingsName, settingsNamespace as namespace } from "#kube/contracts/settings.ts";
 import { configMaps } from "#kube/kinds/resources.ts";
 import type { ConfigMap } from "#kube/kinds/resources.ts";
 import { noSettings, readSettings } from "./settings.ts";
@@ -24,7 +19,7 @@ export interface SettingsWatchOptions {
 }
 
 const problemsShownMax = 5;
-/** The API may be down, and the API servers of earlier releases do not let workers read the ConfigMaps. */
+/** Names outside the cluster must also resolve while the API is down. */
 const readTimeoutMs = 10_000;
 
 /** `isSettled` returns true once the settings have been applied, or have taken too long to read. */
@@ -62,7 +57,7 @@ export function watchSettings(
   const unsubscribe = custom.onChange(() => {
     unsubscribe();
     isLoadingCustom = true;
-    const options = { custom, settingsInformer: watch(settingsName), clusterDomain, report, onRouter };
+    const options = { custom, clusterDomain, report, onRouter };
     import("./custom/watch.ts")
       .then(({ followCustomConfig }) => followCustomConfig(options))
       .then(() => (isLoadingCustom = false))

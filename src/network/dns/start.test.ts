@@ -77,12 +77,11 @@ test("the most specific alias or hosts entry wins, and wildcards spare the clust
   );
 });
 
-test("coredns-custom applies only while the cluster's settings enable it", async (t) => {
+test("coredns-custom applies until its keys are removed", async (t) => {
   const { configure, addressOf } = await start(t);
   configure({ "a.override": "rewrite name www.example web.blog.svc.cluster.local" }, "coredns-custom");
-  configure({ "coredns-custom": "on" }, "trivet-settings");
   await until(async () => (await addressOf("www.example")) === "10.43.0.7", "the rewrite");
-  configure({}, "trivet-settings");
+  configure({}, "coredns-custom");
   await until(async () => (await addressOf("www.example")) === "192.0.2.1", "the upstream's answer");
 });
 
@@ -108,7 +107,7 @@ test("without upstream servers, the search for a cluster name continues", async 
   assert.equal(await addressOf("web.blog.svc.cluster.local.lan"), "ENOTFOUND");
 });
 
-for (const late of ["kube-dns", "coredns-custom", "trivet-settings"])
+for (const late of ["kube-dns", "coredns-custom"])
   test(`no name is forwarded while ${late} is being read`, async (t) => {
     const [custom, last] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const { configure, addressOf } = await start(t, {
@@ -117,7 +116,6 @@ for (const late of ["kube-dns", "coredns-custom", "trivet-settings"])
     });
     const stub = await startNameServer(t, { "www.example": "192.0.2.3" });
     configure({ "a.server": `example {\n forward . ${stub}\n}` }, "coredns-custom");
-    configure({ "coredns-custom": "on" }, "trivet-settings");
     custom.resolve();
     assert.equal(await addressOf("www.example"), "ESERVFAIL");
     last.resolve();

@@ -28,21 +28,16 @@ export class AliasWatch {
   readonly #onChange: () => void;
   readonly #nodeBurst: BurstTrigger;
   readonly #settings: Informer<ConfigMap>;
-  /** Undefined until the aliases are enabled, because earlier releases let no node read IngressClasses. */
-  #informers: { classes: Informer<IngressClass>; api: Informer<EndpointSlice> } | undefined;
+  readonly #classes: Informer<IngressClass>;
+  readonly #api: Informer<EndpointSlice>;
 
   constructor(options: AliasWatchOptions, onChange: () => void) {
     this.#options = options;
     this.#onChange = onChange;
     this.#nodeBurst = new BurstTrigger(options.clock, onChange);
     this.#settings = this.#watch(resources.configMaps, settingsNamespace, settingsName);
-    this.#settings.onChange((settings) => {
-      if (!valueIn(settings?.data, clusterSettings.policyAliases)) return;
-      this.#informers ??= {
-        classes: this.#watch(resources.ingressClasses),
-        api: this.#watch(resources.endpointSlices, "default", "kubernetes"),
-      };
-    });
+    this.#classes = this.#watch(resources.ingressClasses);
+    this.#api = this.#watch(resources.endpointSlices, "default", "kubernetes");
     options.nodes.onChange((node, old) => {
       if (node?.spec?.podCIDR !== old?.spec?.podCIDR) this.#nodeBurst.trigger((node ?? old)!.metadata.name);
     });
@@ -50,19 +45,17 @@ export class AliasWatch {
 
   /** Rejects if the watch is stopped first. */
   async whenSynced(): Promise<void> {
-    await this.#settings.whenSynced();
-    for (const each of [this.#options.nodes, ...Object.values(this.#informers ?? {})])
+    for (const each of [this.#settings, this.#options.nodes, this.#classes, this.#api])
       await each.whenSynced();
   }
 
-  /** Returns undefined while the aliases are disabled or unknown. Policies then allow less. */
+  /** Returns undefined while the aliases are unknown. Policies then allow less. */
   targets(): AliasTargets | undefined {
     const settings = this.#settings.list()[0]?.data;
-    if (!valueIn(settings, clusterSettings.policyAliases) || !this.#informers?.classes.synced)
-      return undefined;
+    if (!this.#classes.synced) return undefined;
     const nodes = this.#options.nodes.list();
     const unroutable = unroutableNodes(nodes, this.#options.node.clusterCidr);
-    const [slice] = this.#informers.api.list();
+    const [slice] = this.#api.list();
     return {
       apiAddresses: (slice?.endpoints ?? [])
         .flatMap(({ addresses }) => parseIp(addresses[0] ?? "") ?? [])
@@ -75,13 +68,13 @@ export class AliasWatch {
           .filter(({ metadata }) => !unroutable.has(metadata.name))
           .map((node) => [node.metadata.name, ingressProxyAddresses(node)]),
       ),
-      ingressControllers: this.#informers.classes.list().flatMap(({ spec }) => spec?.controller ?? []),
+      ingressControllers: this.#classes.list().flatMap(({ spec }) => spec?.controller ?? []),
     };
   }
 
   stop(): void {
     this.#nodeBurst.cancel();
-    for (const each of [this.#settings, ...Object.values(this.#informers ?? {})]) each.stop();
+    for (const each of [this.#settings, this.#classes, this.#api]) each.stop();
   }
 
   #watch<T extends KubeObject>(resource: ResourceName, namespace?: string, name?: string): Informer<T> {

@@ -201,7 +201,7 @@ async function buildConfig(
     singleProcessOOMKill,
     oomScoreAdj: oomScoreAdjustment(pod, step, context.memoryCapacityBytes),
     swapLimitBytes: await context.swapLimitBytes(pod, container),
-    hugepageLimits: await hugePagesFor(context, pod, container),
+    hugepageLimits: hugePagesFor(context.hugePages, pod, container),
     cgroupVersion: context.cgroups.version,
   });
 }

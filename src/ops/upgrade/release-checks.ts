@@ -11,6 +11,7 @@ import { isMirrorPod } from "#kube/kinds/core/pod-references.ts";
 import { pods } from "#kube/kinds/resources.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { runningVersion } from "#ops/service/process-control.ts";
+import { checkChangedDefaults } from "./changed-defaults.ts";
 import { withNodeApiClient } from "./node-api-client.ts";
 import type { Findings } from "./steps.ts";
 
@@ -28,7 +29,8 @@ export async function checkRelease(dataDir: string, isCluster: boolean): Promise
 }
 
 export async function checkCluster(client: ApiClient): Promise<Findings> {
-  return { risks: await checkStaticPods(client), notes: [] };
+  const { risks, notes } = await checkChangedDefaults(client);
+  return { risks: [...risks, ...(await checkStaticPods(client))], notes };
 }
 
 /** The previous release dropped two volume sources from a static pod, which left an empty source in its mirror pod. */

@@ -1,9 +1,6 @@
 /** Reads what the NetworkPolicy warnings depend on from the watch caches. */
-import { cachedSettings } from "#apiserver/registry/cached-settings.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { cachedObject, storedOf } from "#apiserver/registry/stored.ts";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { valueIn } from "#kube/contracts/config-key.ts";
 import type { AliasView } from "#kube/contracts/policy-aliases.ts";
 import { addonsName, enabledValue, settingsNamespace } from "#kube/contracts/settings.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
@@ -16,7 +13,6 @@ export interface ClusterNetwork {
 }
 
 export interface ClusterView extends AliasView, ClusterNetwork {
-  hasAliases: boolean;
   hasIngressProxy: boolean;
   apiServiceIP: string | undefined;
   dnsServiceIP: string | undefined;
@@ -45,7 +41,6 @@ export function clusterView(registry: ResourceRegistry, { hasExternalCni }: Clus
     | undefined;
   return {
     hasExternalCni,
-    hasAliases: !hasExternalCni && valueIn(cachedSettings(registry), clusterSettings.policyAliases),
     hasIngressProxy: addons?.data?.["ingress"] === enabledValue,
     apiServiceIP: clusterIP("default", "kubernetes"),
     dnsServiceIP: clusterIP("kube-system", "kube-dns"),

@@ -20,8 +20,8 @@ const to = (ports: number[], ...peers: object[]) => ({
 });
 const kubeDns = peer("kube-system", { "k8s-app": "kube-dns" });
 
-test("with aliases, only rules that no alias covers get a warning", async (t) => {
-  const { check } = await start(t, "on");
+test("only rules that no alias covers get a warning", async (t) => {
+  const { check } = await start(t);
   for (const spec of [{}, from(peer("ingress-nginx")), to([443, 6443]), to([53], kubeDns)])
     assert.equal(await check(spec), "");
   const warning = await check(from(peer("nginx-ingress")));
@@ -35,9 +35,9 @@ test("with aliases, only rules that no alias covers get a warning", async (t) =>
     );
 });
 
-test("without aliases, the warning names the setting until another policy allows the traffic", async (t) => {
-  const { check, create } = await start(t, "off");
-  const specs = [from(peer("ingress-nginx")), to([6443], block("0.0.0.0/0"))];
+test("a rule gets a warning until another policy allows the traffic", async (t) => {
+  const { check, create } = await start(t);
+  const specs = [from(peer("nginx-ingress")), to([443], block("10.43.0.1/32"))];
   const remedy = { ...from(block("10.42.1.0/32"), block("10.42.2.0/32")), ...to([16443]) };
   await create(resources.networkPolicies, "default/other", {
     spec: { ...remedy, podSelector: { matchLabels: { app: "other" } } },
@@ -45,13 +45,13 @@ test("without aliases, the warning names the setting until another policy allows
   await create(resources.networkPolicies, "default/metrics", {
     spec: { ingress: [{ ports: [{ port: 9090 }] }] },
   });
-  for (const spec of specs) assert.match(await check(spec), /network-policy-aliases/);
+  for (const spec of specs) assert.match(await check(spec), /does not (admit|allow)/);
   await create(resources.networkPolicies, "default/all", { spec: remedy });
   for (const spec of specs) assert.equal(await check(spec), "");
 });
 
 test("rules that work or mean something else get no warning", async (t) => {
-  const { check, create, client } = await start(t, "off");
+  const { check, create, client } = await start(t);
   await create(resources.ingressClasses, "traefik", {
     spec: { controller: "traefik.io/ingress-controller" },
   });
@@ -69,11 +69,11 @@ test("rules that work or mean something else get no warning", async (t) => {
   ])
     assert.equal(await check(spec), "", JSON.stringify(spec));
   await client.delete(resources.nodes, undefined, "n2");
-  assert.equal(await check(from(peer("ingress-nginx"))), "");
+  assert.equal(await check(from(peer("nginx-ingress"))), "");
 });
 
 test("another CNI plugin has no aliases, and does not exempt DNS", async (t) => {
-  const { check } = await start(t, "on", true);
+  const { check } = await start(t, true);
   assert.match(await check(from(peer("ingress-nginx"))), /by address/);
   assert.match(await check(to([6443])), /Allow the API in policies/);
   for (const server of [kubeDns, peer("kube-system"), { namespaceSelector: {} }])
@@ -83,7 +83,7 @@ test("another CNI plugin has no aliases, and does not exempt DNS", async (t) => 
 });
 
 test("a Cilium policy gets a warning if it allows DNS only at pods that do not exist", async (t) => {
-  const { create, client, check } = await start(t, "on", true);
+  const { create, client, check } = await start(t, true);
   const resource = { group: "cilium.io", version: "v2", plural: "ciliumnetworkpolicies" };
   const schema = { openAPIV3Schema: { type: "object", "x-kubernetes-preserve-unknown-fields": true } };
   const crds = { group: "apiextensions.k8s.io", version: "v1", plural: "customresourcedefinitions" };
@@ -118,7 +118,7 @@ test("a Cilium policy gets a warning if it allows DNS only at pods that do not e
   assert.equal(await checkEgress({ toEndpoints: "kube-dns" }), "");
 });
 
-async function start(t: TestContext, aliases: string, hasExternalCni = false) {
+async function start(t: TestContext, hasExternalCni = false) {
   const server: ApiServer = testServer({
     serviceCidr: "10.43.0.0/16",
     extraAdmission: [networkPolicyWarnings(() => server.registry, { hasExternalCni })],
@@ -141,9 +141,6 @@ async function start(t: TestContext, aliases: string, hasExternalCni = false) {
     const [name = "", namespace] = key.split("/").toReversed();
     return client.create(resource, { metadata: { name, ...(namespace && { namespace }) }, ...fields });
   }
-  await create(resources.configMaps, "kube-system/trivet-settings", {
-    data: { "network-policy-aliases": aliases },
-  });
   await create(resources.configMaps, "kube-system/trivet-addons", { data: { ingress: "enabled" } });
   await create(resources.services, "kube-system/kube-dns", {
     spec: { clusterIP: "10.43.0.10", ports: [{ port: 53 }] },

@@ -3,7 +3,6 @@
  * not match Trivet's. There is no warning if another rule for the same pods allows the traffic.
  */
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
-import { clusterSettings, commandToSet } from "#kube/contracts/cluster-settings.ts";
 import {
   isStandardApiPort,
   namesAbsentController,
@@ -39,7 +38,6 @@ interface Rules {
 
 /** Each peer may be compared with every pod, so a larger policy is not checked. */
 const specBytesMax = 16_384;
-const enableAliases = `run: ${commandToSet(clusterSettings.policyAliases, true)}`;
 const proxyPeer = JSON.stringify({
   namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": proxyIdentity.namespace } },
   podSelector: { matchLabels: proxyIdentity.labels },
@@ -76,20 +74,16 @@ function proxyWarning({ own, effective }: Rules, cluster: ClusterView): string |
   if (nodes.length < 2) return undefined;
   const hasAlias = ({ peers }: Rule) => peers.some((peer) => selectsProxy(peer, cluster));
   const admitsProxy = (each: Rule) =>
-    (cluster.hasAliases && hasAlias(each)) || nodes.every((node) => admitsNode(each, node, cluster));
+    (!cluster.hasExternalCni && hasAlias(each)) || nodes.every((node) => admitsNode(each, node, cluster));
   if (effective().some((each) => sharesPort(each, rule) && admitsProxy(each))) return undefined;
-  const steps = [
-    ...(hasAlias(rule) ? [] : [`add the peer ${proxyPeer}`]),
-    ...(cluster.hasAliases ? [] : [enableAliases]),
-  ];
   const remedy = cluster.hasExternalCni
     ? 'see "Allow the ingress proxy by address" in the manual'
-    : steps.join(" and ");
+    : `add the peer ${proxyPeer}`;
   return `${rule.path}: does not admit Trivet's ingress proxy on other nodes; to admit it, ${remedy}`;
 }
 
 function apiWarning({ own, effective }: Rules, cluster: ClusterView): string | undefined {
-  const { apiAddresses, apiPort, apiServiceIP, hasAliases, hasExternalCni } = cluster;
+  const { apiAddresses, apiPort, apiServiceIP, hasExternalCni } = cluster;
   if (apiPort === undefined || apiServiceIP === undefined) return undefined;
   const reachesServer = (rule: Rule) => apiAddresses.some((address) => allowsAddress(rule, address));
   const hasAlias = (rule: Rule) => rule.ports.some(isStandardApiPort) && reachesServer(rule);
@@ -98,10 +92,9 @@ function apiWarning({ own, effective }: Rules, cluster: ClusterView): string | u
     peer.ipBlock?.cidr === singleHostCidr(apiServiceIP) || namesSystemPod(peer, "kube-apiserver", cluster);
   const rule = own.find(hasAlias) ?? own.find(({ peers }) => peers.some(namesServer));
   const allowsApi = (each: Rule) =>
-    (hasAliases && hasAlias(each)) || (reachesServer(each) && allowsPort(each, apiPort));
+    (!hasExternalCni && hasAlias(each)) || (reachesServer(each) && allowsPort(each, apiPort));
   if (rule === undefined || effective().some(allowsApi)) return undefined;
-  const alternative = hasAlias(rule) ? `, or ${enableAliases}` : "";
-  const hint = hasExternalCni ? ', as in "Allow the API in policies" in the manual' : alternative;
+  const hint = hasExternalCni ? ', as in "Allow the API in policies" in the manual' : "";
   return `${rule.path}: does not allow this cluster's API server; allow TCP port ${apiPort} at the addresses of the control-plane nodes${hint}`;
 }
 

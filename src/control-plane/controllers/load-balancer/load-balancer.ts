@@ -21,7 +21,6 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal } from "../equality.ts";
 import { selectedBy } from "../selector.ts";
 import { serviceNameLabel } from "../services/slice-writes.ts";
-import { isFinalizerEnabled } from "./finalizer.ts";
 import { allocateNodeAddresses } from "./node-addresses.ts";
 import { allocatePoolAddresses } from "./pool-addresses.ts";
 import { failedAllocation, requestOf } from "./request.ts";
@@ -51,9 +50,7 @@ export const loadBalancerController: Controller = {
 function* plan(view: View, _key: string, nowMs: number): Plan {
   const isEnabled = isAddonEnabled(view, "loadbalancer");
   const allServices = view.list(services);
-  const live = allServices.filter(
-    ({ metadata }) => !(metadata.deletionTimestamp && isFinalizerEnabled(view)),
-  );
+  const live = allServices.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
   const managed = new Set(isEnabled ? live.filter(isManaged).toSorted(byAge) : []);
   const requests = new Map([...managed].map((service) => [service, requestOf(service)]));
   const others = allServices.filter((service) => !managed.has(service));

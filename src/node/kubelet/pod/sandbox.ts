@@ -160,7 +160,7 @@ async function createSandbox(
     await context.meter.cgroup("create", () =>
       cgroups.create(pod, context.settings.current.podPidsLimit, hasExclusiveCpus ? 0 : cpuPeriodUs),
     );
-    await cgroups.limitHugePages(pod, await hugePagesFor(context, pod));
+    await cgroups.limitHugePages(pod, hugePagesFor(context.hugePages, pod));
     return await startLimit.forSandbox(async () => {
       // The pod may have waited for its volumes for minutes since the first check.
       await context.cni?.prepareSandbox(pod.spec);
