@@ -14,7 +14,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { canUseConda } from "../scripts/test-programs/conda.ts";
 import { startUpstream, upstreamPrograms } from "../scripts/upstream.ts";
 import { ApiProcess, startCannedServer } from "./api/server.ts";
@@ -112,7 +111,6 @@ async function startTrivet(server: ApiProcess): Promise<Server & { firstStartMs:
   process.once("exit", () => server.remove());
   // The first start creates the cluster and its keys. Later starts reuse them.
   const firstStartMs = await server.start();
-  await server.enableSettings(clusterSettings.auditLog.key, clusterSettings.priorityAndFairness.key);
   const starts: number[] = [];
   for (let round = 0; round < (quick ? 1 : 5); round++) {
     await server.stop();

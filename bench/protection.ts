@@ -20,7 +20,7 @@ const size = { objects: 2000, rounds: Number(values.rounds ?? (values.quick ? 3 
 const servers = [new ApiProcess(), new ApiProcess()] as const;
 process.once("exit", () => servers.forEach((each) => each.remove()));
 await Promise.all(servers.map((each) => each.start()));
-await servers[0].enableSettings(clusterSettings.auditLog.key);
+await servers[1].disableSettings(clusterSettings.auditLog.key);
 await servers[1].call({ method: "POST", path: "/trivet/v1/encryption/disable", body: "" });
 
 const targets = servers.map(({ credentials, pid }) => ({ credentials, pids: [pid] }));

@@ -60,9 +60,9 @@ export class ApiProcess {
     return credentialsOf(join(this.directory, "kubeconfig"));
   }
 
-  /** Enables cluster settings. A standalone API server does not get the defaults of a new cluster. */
-  async enableSettings(...keys: string[]): Promise<void> {
-    const data = Object.fromEntries(keys.map((key) => [key, "on"]));
+  /** Turns cluster settings off. */
+  async disableSettings(...keys: string[]): Promise<void> {
+    const data = Object.fromEntries(keys.map((key) => [key, "off"]));
     const body = JSON.stringify({ metadata: { name: settingsName }, data });
     await this.call({ method: "POST", path: configMaps(settingsNamespace), body });
   }

@@ -216,9 +216,10 @@ describe("a node's pods", { skip: missingContainers }, () => {
     });
     const imagePullSecrets = [{ name: "login" }];
     await runPod(node, "owner", { ...withPullPolicy("IfNotPresent"), imagePullSecrets });
-    await runPod(node, "of-an-older-cluster", withPullPolicy("Never"));
+    await writeSetting(node.client, clusterSettings.privateImages, false);
+    await runPod(node, "unchecked", withPullPolicy("Never"));
 
-    await writeSetting(node.client, clusterSettings.privateImages, true);
+    await writeSetting(node.client, clusterSettings.privateImages, undefined);
     const { id } = (await node.runtime.imageStatus(image))!;
     await Promise.all([
       runPod(node, "friend", { ...withPullPolicy("Never"), imagePullSecrets }),

@@ -108,10 +108,9 @@ taints: [gpu=a100:NoSchedule]
       "node-role.kubernetes.io/gpu=",
     ]);
     assert.partialDeepStrictEqual(await configMap("trivet-settings"), {
-      podFailoverSeconds: "45",
+      "pod-failover": "45s",
       "undo-history": "30d",
       "volume-trash": "3d",
-      "audit-log": "on",
       "priority-and-fairness": "off",
     });
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "6h", ...backups });
@@ -167,7 +166,7 @@ taints: [gpu=a100:NoSchedule]
       "loadbalancer",
       "storage",
     ]);
-    assert.equal((await configMap("trivet-settings"))["podFailoverSeconds"], "20");
+    assert.equal((await configMap("trivet-settings"))["pod-failover"], undefined);
     assert.partialDeepStrictEqual(await backupPolicy(), { schedule: "off", ...backups });
     assert.match(await trivet("n1", "settings", "get", "voters"), /^5$/m);
     assert.deepEqual([await servesTlsName("old.test"), await servesTlsName("api.new.test")], [false, true]);

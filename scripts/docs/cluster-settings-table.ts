@@ -8,15 +8,11 @@ const section = /(?<=^## Keys of trivet-settings\n\n)[^]*?(?=\n\n)/m;
 
 export function withClusterSettingsTable(page: string): string {
   assert.match(page, section);
-  const rows = Object.values<ConfigKey>(clusterSettings).map(({ key, description, type, ...values }) => [
+  const rows = Object.values<ConfigKey>(clusterSettings).map(({ key, description, type, default: value }) => [
     code(key),
     description,
     type.expected,
-    ...[values.default, values.initial, values.safe].map((each) =>
-      each === undefined ? "–" : code(type.format(each!)),
-    ),
+    value === undefined ? "–" : code(type.format(value!)),
   ]);
-  return page.replace(section, () =>
-    table(["Key", "Meaning", "Value", "If unset", "New cluster", "Safe value"], rows),
-  );
+  return page.replace(section, () => table(["Key", "Meaning", "Value", "Default"], rows));
 }

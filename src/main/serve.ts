@@ -175,14 +175,14 @@ async function createFirstNode(
   const found = apiOnly ? { address: "127.0.0.1" } : defaultAddresses();
   const addresses = address === undefined ? found : { address, addressGiven: true };
   const node = { dataDir, name, failureDomain, ports: defaultPorts, ...addresses };
-  const { initialSettings, newClusterSettings } = await import("#ops/setup/new-cluster.ts");
+  const { newClusterSettings } = await import("#ops/setup/new-cluster.ts");
   const { readHostNetwork } = await import("#network/overlay/host-networks.ts");
   const cluster = apiOnly
     ? newClusterSettings({ ...settings, wireguard: false }, node.address)
     : newClusterSettings(settings, node.address, readHostNetwork());
   return apiOnly
     ? createCluster({ ...node, ports: { api: port ?? defaultPorts.api, peer: 0, agent: 0 } }, cluster)
-    : createCluster(inPrimaryFamily(node, cluster), cluster, initialSettings(settings["pod-failover"]));
+    : createCluster(inPrimaryFamily(node, cluster), cluster, { podFailover: settings["pod-failover"] });
 }
 
 function waitForStopSignal(): Promise<string> {

@@ -20,7 +20,10 @@ const addonState = textType('"enabled" or "disabled"', (text) => [enabledValue, 
 
 export const addonsRules: ConfigMapRules = {
   errorsOf: (key, text) => (isBuiltInAddon(key) ? errorsFor(addonState, text) : undefined),
-  enabledBy: (data) => [...enabledAddonsIn({ metadata: {}, data })],
+  effectOfDeletion(data) {
+    const enabled = enabledAddonsIn({ metadata: {}, data });
+    return enabled.size === 0 ? undefined : `turn off ${[...enabled].join(", ")}`;
+  },
 };
 
 export function enabledAddonsIn(state: Unsaved<ConfigMap> | undefined): Set<string> {

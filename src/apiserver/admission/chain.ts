@@ -62,7 +62,7 @@ export function admissionPlugins(options: {
     taintNewNodes,
     podSecurity(registry),
     priority(registry),
-    defaultTolerations(registry),
+    defaultTolerations(registry, options.hasControllers),
     defaultStorageClassPlugin(registry),
     storageObjectInUseProtection,
     claimResize(registry),

@@ -12,15 +12,16 @@ import type { AdmissionPlugin } from "./admission.ts";
 import { isChangedPod, isNewPod } from "./pod-defaults.ts";
 import type { PodSpec } from "#kube/kinds/types/core-v1.d.ts";
 
-export function defaultTolerations(registry: ResourceRegistry): AdmissionPlugin {
+/** Without Trivet's controllers no pod fails over, so the tolerations then default to upstream's. */
+export function defaultTolerations(registry: ResourceRegistry, hasControllers: boolean): AdmissionPlugin {
+  const { podFailover } = clusterSettings;
+  const setting: typeof podFailover = hasControllers ? podFailover : { ...podFailover, default: "off" };
   return {
     name: "DefaultTolerationSeconds",
     admit(request) {
       if (!(isNewPod(request) || isChangedPod(request)) || request.object === undefined) return;
       const spec = (request.object["spec"] ??= {}) as PodSpec;
-      const seconds = unreachableTolerationSeconds(
-        valueIn(cachedSettings(registry), clusterSettings.podFailover),
-      );
+      const seconds = unreachableTolerationSeconds(valueIn(cachedSettings(registry), setting));
       tolerate(spec, "node.kubernetes.io/not-ready", Math.max(seconds, upstreamTolerationSeconds));
       tolerate(spec, "node.kubernetes.io/unreachable", seconds);
     },

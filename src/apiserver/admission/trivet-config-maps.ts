@@ -1,10 +1,6 @@
-/**
- * TrivetConfigMaps: validates writes to the ConfigMaps that Trivet reads. A cluster without a protection's key predates
- * that protection, so readers take it as off. This plugin therefore lets no write remove such a key while it is on.
- */
-import { protectionsOn } from "#kube/contracts/cluster-settings.ts";
+/** TrivetConfigMaps: validates writes to the ConfigMaps that Trivet reads, and protects their keys from removal. */
 import type { ConfigMapRules } from "#kube/contracts/config-key.ts";
-import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
+import { settingsNamespace } from "#kube/contracts/settings.ts";
 import { forbidden, invalid, invalidError, omittedValue } from "#kube/kinds/field-error.ts";
 import type { FieldError } from "#kube/kinds/field-error.ts";
 import type { ConfigMap } from "#kube/kinds/types/core-v1.d.ts";
@@ -22,8 +18,10 @@ export function trivetConfigMaps(loaders: RuleLoaders, restoringManager: string)
     name: "TrivetConfigMaps",
     admit(request) {
       const { name, object, old, warnings } = request;
-      if (isSystemConfigMap(request) && name === settingsName && object && old)
-        warnings.push(...keepProtections(object, old));
+      if (!isSystemConfigMap(request) || !object || !old) return undefined;
+      return loaders
+        .get(name)?.()
+        .then((rules) => void warnings.push(...keepKeys(object, old, rules)));
     },
     validate(request) {
       const load = isSystemConfigMap(request) ? loaders.get(request.name) : undefined;
@@ -48,10 +46,10 @@ function isSystemConfigMap({ resource: { kind }, namespace }: AdmissionRequest):
 }
 
 /** Does not reject the write, because a manifest or a rollback may simply be older than the key. */
-function keepProtections(map: ConfigMap, { data: stored = {} }: ConfigMap): string[] {
-  const removed = protectionsOn(stored).filter((key) => map.data?.[key] === undefined);
+function keepKeys(map: ConfigMap, { data: stored = {} }: ConfigMap, rules: ConfigMapRules): string[] {
+  const removed = (rules.keptKeys?.(stored) ?? []).filter((key) => map.data?.[key] === undefined);
   for (const key of removed) map.data = { ...map.data, [key]: stored[key]! };
-  return removed.map((key) => `${key} is a protection and keeps its value; to turn it off, set it to "off"`);
+  return removed.map((key) => `${key} keeps its value; to change it, use "trivet settings"`);
 }
 
 function validateWrite(request: AdmissionRequest, rules: ConfigMapRules, restoringManager: string): void {
@@ -59,8 +57,8 @@ function validateWrite(request: AdmissionRequest, rules: ConfigMapRules, restori
   const old: ConfigMap | undefined = request.old;
   if (object === undefined) {
     // Earlier releases accepted an immutable ConfigMap, which only a deletion can repair.
-    const enabled = old?.immutable ? undefined : rules.enabledBy?.(old?.data ?? {}).join(", ");
-    if (enabled) throw rejection(request, `deleting it would turn off ${enabled}`);
+    const effect = old?.immutable ? undefined : rules.effectOfDeletion?.(old?.data ?? {});
+    if (effect) throw rejection(request, `deleting it would ${effect}`);
     return;
   }
   const problems = describeProblems(object, rules);

@@ -1,6 +1,4 @@
 /** Reads the cluster-wide settings from the watch cache. */
-import { succeeds } from "#lib/base/errors.ts";
-import { protections } from "#kube/contracts/cluster-settings.ts";
 import type { ConfigData } from "#kube/contracts/config-key.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { Entry } from "./cache/entry.ts";
@@ -10,13 +8,12 @@ import { storedOf } from "./stored.ts";
 
 /** Each version of the ConfigMap is decoded once, because most requests read it. */
 const decoded = new WeakMap<Entry, ConfigData | undefined>();
-/** Replaces a ConfigMap that cannot be decrypted. An invalid value selects a protection's safe value. */
-const unreadable = Object.fromEntries(protections.map(({ key }) => [key, ""]));
 
+/** Returns undefined if the ConfigMap is missing, not yet read or undecryptable. The defaults keep all protections on. */
 export function cachedSettings(registry: ResourceRegistry): ConfigData | undefined {
   const stored = storedOf(registry.builtIn("", "configmaps"));
   const key = objectKey(stored, settingsNamespace, settingsName);
   const entry = stored.cache.get(key);
-  if (entry === undefined) return succeeds(() => stored.cache.getServed(key)) ? undefined : unreadable;
+  if (entry === undefined) return undefined;
   return decoded.getOrInsertComputed(entry, () => entry.decode()["data"] as ConfigData | undefined);
 }

@@ -77,12 +77,12 @@ async function start(t: TestContext): Promise<(line: string) => Promise<string>>
   };
 }
 
-test("settings change together or not at all, and unset returns to a new cluster's value", async (t) => {
+test("settings change together or not at all, and unset returns to the default", async (t) => {
   const trivet = await start(t);
   const before = await trivet("settings list");
   assert.match(
     await trivet("settings set volume-trash=7d pod-failover=1m --dry-run"),
-    /off -> 7d\n.*off -> 60s/,
+    /24h -> 7d\n.*20s -> 60s/,
   );
   for (const [refused, reason] of [
     ["audit-log=maybe", /audit-log takes true or false/],
@@ -103,4 +103,5 @@ test("settings change together or not at all, and unset returns to a new cluster
     await trivet("settings unset volume-trash pod-failover"),
     /^volume-trash: 7d -> 24h\n.*keep their expiry\npod-failover: off -> 20s\n/,
   );
+  assert.equal(await trivet("settings list"), before);
 });

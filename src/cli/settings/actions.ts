@@ -23,7 +23,7 @@ export async function listCommand(
   const settings = liveSettings.map((each) => ({
     name: each.name,
     value: each.read(cluster),
-    default: each.initial,
+    default: each.default,
     description: each.description,
   }));
   const rows = settings.map((each) => Object.values(each).map((cell) => printable([cell])));
@@ -62,12 +62,12 @@ export async function unsetCommand(
   names: string[],
   flags: ChangeFlags,
 ): Promise<void> {
-  await changeAndPrint(context, new Map(names.map(findSetting).map((each) => [each, each.initial])), flags);
+  await changeAndPrint(context, new Map(names.map(findSetting).map((each) => [each, undefined])), flags);
 }
 
 async function changeAndPrint(
   context: CommandContext,
-  values: ReadonlyMap<LiveSetting, string>,
+  values: ReadonlyMap<LiveSetting, string | undefined>,
   flags: ChangeFlags,
 ): Promise<void> {
   for (const change of await planAndConfirm(context, values, flags)) {
@@ -82,7 +82,7 @@ async function changeAndPrint(
 
 async function planAndConfirm(
   { progress }: CommandContext,
-  values: ReadonlyMap<LiveSetting, string>,
+  values: ReadonlyMap<LiveSetting, string | undefined>,
   flags: ChangeFlags,
 ): Promise<SettingChange[]> {
   const changes = await planChanges(await readClusterState(flags.dataDir), values, (text) =>

@@ -17,7 +17,7 @@ export function addSettingsCommands(program: Command, context: CommandContext): 
     .description("change settings")
     .action(async (pairs, flags) => (await actions()).setCommand(context, pairs, flags));
   changeFlags(settings.command("unset <name...>"))
-    .description("return settings to the defaults of a new cluster")
+    .description("return settings to their defaults")
     .action(async (names, flags) => (await actions()).unsetCommand(context, names, flags));
 }
 

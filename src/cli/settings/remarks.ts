@@ -18,7 +18,7 @@ export async function remarksOn(
     case "pod-failover": {
       const time = parseSetting("pod-failover", value);
       return [
-        `new pods tolerate an unreachable node for ${unreachableTolerationSeconds(time === "off" ? undefined : time)} s`,
+        `new pods tolerate an unreachable node for ${unreachableTolerationSeconds(time)} s`,
         ...ifChanged('existing pods keep their tolerations until "kubectl rollout restart" replaces them'),
       ];
     }

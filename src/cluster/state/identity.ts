@@ -33,7 +33,7 @@ export const clusterSettingsSchema = v.object({
   datastore: v.exactOptional(datastoreSettingsSchema),
   /** The port of the etcd API on every control-plane node. If absent, the etcd API is disabled. */
   etcdApiPort: v.exactOptional(v.number()),
-  /** The initial target number of Raft voters in the datastore, 3 by default. `trivet voters` overrides it. */
+  /** The initial target number of Raft voters in the datastore, 3 by default. `trivet settings` overrides it. */
   voters: v.exactOptional(v.number()),
   /** Set if a third-party CNI plugin provides the pod network. */
   cni: v.exactOptional(v.literal("none")),
@@ -48,12 +48,10 @@ export const clusterSettingsSchema = v.object({
 });
 export type ClusterSettings = v.InferOutput<typeof clusterSettingsSchema>;
 
-/** Initial values of settings that are stored in the Kubernetes API once it is running. */
+/** The values that were given for a new cluster. They are stored in the Kubernetes API once it is running. */
 const initialSettingsSchema = v.object({
-  /** If absent, pods on a failed node are handled as upstream does. */
-  podFailoverSeconds: v.exactOptional(v.number()),
+  podFailover: v.optional(v.union([v.number(), v.literal("off")])),
 });
-export type InitialSettings = v.InferOutput<typeof initialSettingsSchema>;
 
 /** `peer` is the datastore's Raft port, and `agent` is the kubelet's port. */
 const nodePortsSchema = v.object({

@@ -90,7 +90,7 @@ export class SimulatedCluster {
   addPod(
     name: string,
     nodeName: string,
-    tolerationSeconds = unreachableTolerationSeconds(podFailoverSeconds.newClusterDefault),
+    tolerationSeconds = unreachableTolerationSeconds(podFailoverSeconds.default),
   ): void {
     this.put(pods, name, {
       spec: {

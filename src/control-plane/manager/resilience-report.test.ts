@@ -19,7 +19,7 @@ test("reports the failover setting and the risks, and still reports the setting 
   const cluster = new TestCluster();
   cluster.put(configMaps, {
     metadata: { namespace: "kube-system", name: "trivet-settings" },
-    data: { podFailoverSeconds: "45" },
+    data: { "pod-failover": "45s" },
   });
   cluster.deploy("web", "n1 n1");
   const { risks, ...rest } = await readReport(clientOf(cluster), false);

@@ -47,7 +47,7 @@ export async function readReport(
   const notReady = isFencing ? unfencedNodes(all) : [];
   const report = {
     nodes: all.length,
-    podFailoverSeconds: failoverSeconds ?? null,
+    podFailoverSeconds: failoverSeconds === "off" ? null : failoverSeconds,
     fencing: { enabled: isFencing, notReady },
     risks: [],
   };

@@ -35,7 +35,7 @@ function viewer(name: string, ...groups: string[]): Viewer {
   const [start, end] = [{ revision: 0, timeMs: 0 }, changes.at(-1)!];
   return {
     client: createClient({ transport: api.handler, userAgent: "test", user: { name, groups } }),
-    journal: { start, end, changes, gaps: [], sizeBytes: 0, retention: "7d" },
+    journal: { start, end, changes, gaps: [], sizeBytes: 0 },
     definitions: [],
   };
 }

@@ -8,6 +8,7 @@ import * as balancing from "#kube/contracts/load-balancing.ts";
 import { closedPortsAnnotation, closedPortsOf } from "#kube/contracts/closed-ports.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { storedText } from "#kube/contracts/former-settings.ts";
 import { addonsName, enabledValue, settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import { loadBalancerAddressesOf } from "./addresses.ts";
 import type { Draft } from "./draft.ts";
@@ -49,7 +50,8 @@ export class DedicatedAddresses {
   constructor(draft: Draft) {
     const dataOf = (key: string): Record<string, string> => draft.view.get("ConfigMap", key)?.data ?? {};
     const isEnabled = dataOf(`${settingsNamespace}/${addonsName}`)["loadbalancer"] === enabledValue;
-    const hasPool = clusterSettings.loadBalancerPool.key in dataOf(`${settingsNamespace}/${settingsName}`);
+    const settings = dataOf(`${settingsNamespace}/${settingsName}`);
+    const hasPool = storedText(settings, clusterSettings.loadBalancerPool.key) !== undefined;
     this.#draft = draft;
     this.#source = !isEnabled ? undefined : hasPool ? "pool" : "nodes";
   }

@@ -5,35 +5,22 @@ import { valueIn } from "./config-key.ts";
 import type { ConfigKey } from "./config-key.ts";
 import { disabledLoops } from "./controller-selection.ts";
 
+const rules = settingsRules(() => false);
 const all: ConfigKey[] = Object.values(clusterSettings);
 
-test("every declared value can be stored and read back", () => {
-  for (const { key, type, ...values } of all)
-    for (const value of [values.default, values.initial, values.safe].flatMap((each) => each ?? []))
-      assert.equal(type.parse(type.format(value)), value, key);
-});
-
-test("an invalid value leaves protections on, and everything else at its default", () => {
-  for (const text of ["true", "", "OFF", "0s"]) {
-    const changed = all.flatMap((each) => {
-      const value = valueIn({ [each.key]: text }, each);
-      return value === each.default ? [] : [[each.key, value]];
-    });
-    assert.deepEqual(Object.fromEntries(changed), {
-      "audit-log": true,
-      "priority-and-fairness": true,
-      "private-images": true,
-      "vxlan-filter": true,
-      "volume-trash": "24h",
-      "undo-history": "7d",
-    });
+test("every default can be stored and read back, and applies instead of a missing or invalid value", () => {
+  for (const setting of all) {
+    const { key, type, default: value } = setting;
+    if (value !== undefined) assert.equal(type.parse(type.format(value!)), value, key);
+    for (const data of [undefined, ...["true", "", "OFF", "0s"].map((text) => ({ [key]: text }))])
+      assert.equal(valueIn(data, setting), value, key);
   }
 });
 
 test("canonicalizes the API address, and drops an invalid one so that it cannot end up in a certificate", () => {
   assert.deepEqual(
-    ["2001:DB8:0::7", "192.0.2.7", "fe80::7%eth0", ""].map((apiAddress) =>
-      valueIn({ apiAddress }, clusterSettings.apiAddress),
+    ["2001:DB8:0::7", "192.0.2.7", "fe80::7%eth0", ""].map((text) =>
+      valueIn({ "api-address": text }, clusterSettings.apiAddress),
     ),
     ["2001:db8::7", "192.0.2.7", undefined, undefined],
   );
@@ -45,8 +32,8 @@ test("controllers takes upstream's names and aliases, and warns about what Trive
   assert.ok(!disabledLoops("job").includes("job-controller"));
   assert.ok(disabledLoops("job").includes("cronjob-controller"));
   for (const text of ["", "*,-jobs", "-*", "*,-fencing-controller"])
-    assert.match(settingsRules.errorsOf("controllers", text)!.join(), /NAME is one of .*, job-controller, /);
-  assert.deepEqual(settingsRules.warningsOf!({ controllers: "*,-job,-nodeipam" }), [
+    assert.match(rules.errorsOf("controllers", text)!.join(), /NAME is one of .*, job-controller, /);
+  assert.deepEqual(rules.warningsOf!({ controllers: "*,-job,-nodeipam" }), [
     "node-ipam-controller is disabled, so new nodes get no pod addresses",
   ]);
 });

@@ -1,4 +1,4 @@
-/** Declares the keys of the ConfigMap kube-system/trivet-settings. */
+/** Declares the keys of the ConfigMap kube-system/trivet-settings. A setting without a key has its default. */
 import { succeeds } from "#lib/base/errors.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
@@ -7,36 +7,32 @@ import { parseDurationMs } from "#lib/base/duration.ts";
 import { errorsFor, onOff, textType, valueIn } from "./config-key.ts";
 import type { ConfigData, ConfigKey, ConfigMapRules } from "./config-key.ts";
 import { controllerNames, isControllerSelection, selectionWarnings } from "./controller-selection.ts";
+import { describeFormerKey, formerProtections, removedKeys, renamedTo } from "./former-settings.ts";
 import { parseWindow } from "./maintenance-window.ts";
 import { isValidPodFailover, podFailoverSeconds } from "./pod-failover.ts";
 
-const onInNewClusters = { type: onOff, default: false, initial: true };
+const onByDefault = { type: onOff, default: true };
 
 export const clusterSettings = {
   auditLog: setting<boolean>({
     key: "audit-log",
     description: "Applies the default audit policy on nodes without audit flags",
-    ...onInNewClusters,
-    safe: true,
+    ...onByDefault,
   }),
   priorityAndFairness: setting<boolean>({
     key: "priority-and-fairness",
     description: "Enforces FlowSchemas and priority levels",
-    ...onInNewClusters,
-    safe: true,
+    ...onByDefault,
   }),
   privateImages: setting<boolean>({
     key: "private-images",
     description: "Requires pull credentials for a private image even if it is already on the node",
-    caution: "Pods that rely on another pod's pull secret no longer start.",
-    ...onInNewClusters,
-    safe: true,
+    ...onByDefault,
   }),
   vxlanFilter: setting<boolean>({
     key: "vxlan-filter",
     description: "Accepts the pod network's VXLAN packets only from the addresses of current nodes",
-    ...onInNewClusters,
-    safe: true,
+    ...onByDefault,
   }),
   volumeTrash: setting<string>({
     key: "volume-trash",
@@ -45,9 +41,7 @@ export const clusterSettings = {
       'a duration from 1s to 365d, such as 12h or 7d, or "off"',
       (text) => text === "off" || (retentionMs(text) >= 1000 && retentionMs(text) <= retentionMs("365d")),
     ),
-    default: "off",
-    initial: "24h",
-    safe: "24h",
+    default: "24h",
   }),
   volumeComparison: setting<string>({
     key: "volume-comparison",
@@ -56,32 +50,26 @@ export const clusterSettings = {
       '1h or more, such as 7d, or "off"',
       (text) => text === "off" || retentionMs(text) >= 3_600_000,
     ),
-    default: "off",
-    initial: "30d",
+    default: "30d",
   }),
   volumeWriteThrough: setting<boolean>({
     key: "volume-write-through",
     description: "Makes new replicated volumes flush each write, unless their class sets writeThrough",
-    caution: "Their writes become slower.",
-    ...onInNewClusters,
+    ...onByDefault,
   }),
-  undoHistory: setting<string | undefined>({
+  undoHistory: setting<string>({
     key: "undo-history",
-    description: "How long changes can be undone; about 5 minutes if unset",
+    description: "How long changes can be undone",
     type: textType(
       '10m or more, such as 12h or 30d, or "off"',
-      // Nodes of capability 2 do not understand forms such as "900000ms" or ".5h".
       (text) => text === "off" || (/^(\d+(\.\d+)?[dhms])+$/.test(text) && retentionMs(text) >= 600_000),
     ),
-    default: undefined,
-    initial: "7d",
-    safe: "7d",
+    default: "7d",
   }),
   dailyBackups: setting<boolean>({
     key: "daily-backups",
     description: "Keeps three daily backups on each control-plane node, unless backups are scheduled",
-    caution: "The backups take space in the data directory.",
-    ...onInNewClusters,
+    ...onByDefault,
   }),
   rebootWindow: setting<string>({
     key: "reboot-window",
@@ -92,42 +80,42 @@ export const clusterSettings = {
     ),
     default: "off",
   }),
-  podFailover: setting<number | undefined>({
-    key: "podFailoverSeconds",
-    description: "How soon the pods of a failed node run elsewhere; about 5 minutes if unset",
-    caution: 'Existing pods keep their timing until "kubectl rollout restart".',
+  podFailover: setting<number | "off">({
+    key: "pod-failover",
+    description: "How soon the pods of a failed node run elsewhere",
     type: {
-      expected: `a whole number from ${podFailoverSeconds.min} to ${podFailoverSeconds.max}`,
-      parse: (text) => (isValidPodFailover(Number(text)) ? Number(text) : undefined),
-      format: String,
+      expected: `whole seconds from ${podFailoverSeconds.min}s to ${podFailoverSeconds.max / 3600}h, such as 20s or 2m, or "off" for Kubernetes' 5 minutes`,
+      parse(text) {
+        const seconds = /^\d+$/.test(text) ? Number(text) : retentionMs(text) / 1000;
+        return text === "off" ? text : isValidPodFailover(seconds) ? seconds : undefined;
+      },
+      format: (time) => (time === "off" ? time : `${time}s`),
     },
-    default: undefined,
+    default: podFailoverSeconds.default,
   }),
   apiAddress: setting<string | undefined>({
-    key: "apiAddress",
+    key: "api-address",
     description: "The virtual IP of the API, which a healthy control-plane node holds",
     type: { expected: "an IP address", parse: canonicalIp, format: String },
     default: undefined,
   }),
   loadBalancerPool: setting<string | undefined>({
-    key: "loadBalancerPool",
+    key: "load-balancer-pool",
     description: "The addresses of LoadBalancer Services; the nodes' own if unset",
     type: textType("routable addresses, CIDRs or FIRST-LAST ranges, separated by commas", (text) =>
       succeeds(() => parseRanges(text)),
     ),
     default: undefined,
   }),
-  cronJobTimeZone: setting<string>({
+  cronJobTimeZone: setting<string | undefined>({
     key: "cronjob-time-zone",
-    description: "The time zone of CronJobs without spec.timeZone",
-    caution: "Existing schedules move to this zone.",
+    description: "The time zone of CronJobs without spec.timeZone; the first one stores the host's zone",
     type: textType("a time zone such as Europe/Berlin", isTimeZone),
-    default: "UTC",
+    default: undefined,
   }),
   controllers: setting<string>({
     key: "controllers",
     description: "Which of Kubernetes' controllers run, including the scheduler",
-    caution: "A leader of an earlier release runs all of them.",
     type: {
       ...textType('"*", NAME and -NAME, separated by commas', isControllerSelection),
       choices: controllerNames,
@@ -137,17 +125,39 @@ export const clusterSettings = {
 };
 
 const all: ConfigKey[] = Object.values(clusterSettings);
-export const protections = all.filter(({ safe }) => safe !== undefined);
 
-export const settingsRules: ConfigMapRules = {
-  errorsOf: (key, text) => errorsFor(all.find((each) => each.key === key)?.type, text),
-  warningsOf: (data) => selectionWarnings(valueIn(data, clusterSettings.controllers)),
-  enabledBy: protectionsOn,
-};
+/** `isUpgrading` reports whether a node runs the previous release or can return to it. */
+export function settingsRules(isUpgrading: () => boolean): ConfigMapRules {
+  return {
+    errorsOf(key, text) {
+      const name = renamedTo(key) ?? key;
+      return removedKeys.includes(key) ? [] : errorsFor(all.find((each) => each.key === name)?.type, text);
+    },
+    warningsOf(data) {
+      const obsolete = Object.keys(data).flatMap((key) => describeFormerKey(key) ?? []);
+      const warnings = selectionWarnings(valueIn(data, clusterSettings.controllers));
+      return obsolete.length === 0 || isUpgrading()
+        ? warnings
+        : [...warnings, `obsolete keys: ${obsolete.join("; ")}`];
+    },
+    keptKeys: (stored) => keptKeys(stored, isUpgrading()),
+    effectOfDeletion(stored) {
+      const changed = all.filter((each) => valueIn(stored, each) !== each.default).map(({ key }) => key);
+      const lost = new Set([...changed, ...keptKeys(stored, isUpgrading())]);
+      return lost.size === 0 ? undefined : `reset ${[...lost].join(", ")}`;
+    },
+  };
+}
 
-/** Returns the keys of the protections that are in effect. */
-export function protectionsOn(data: ConfigData): string[] {
-  return protections.map(({ key }) => key).filter((key) => (data[key] ?? "off") !== "off");
+/** Returns the keys whose removal would delete data, move schedules, or turn a protection off on an older node. */
+function keptKeys(stored: ConfigData, isUpgrading: boolean): string[] {
+  const { volumeTrash, undoHistory, cronJobTimeZone } = clusterSettings;
+  const longer = [volumeTrash, undoHistory].filter(
+    (each) => retentionMs(valueIn(stored, each)) > retentionMs(each.default),
+  );
+  const needed = isUpgrading ? formerProtections.filter((key) => stored[key] !== "off") : [];
+  const keys = new Set([...[...longer, cronJobTimeZone].map(({ key }) => key), ...needed]);
+  return [...keys].filter((key) => key in stored);
 }
 
 /** Returns the command that changes a setting, for messages. */

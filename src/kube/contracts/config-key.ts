@@ -1,4 +1,5 @@
 /** Defines how a key of one of Trivet's ConfigMaps is declared, and how its value is read. */
+import { storedText } from "./former-settings.ts";
 
 export type ConfigData = Readonly<Record<string, string>>;
 
@@ -15,15 +16,9 @@ export interface ValueType<T> {
 export interface ConfigKey<T = unknown> {
   key: string;
   description: string;
-  /** What to know before an existing cluster adopts the value of a new one. */
-  caution?: string;
   type: ValueType<NonNullable<T>>;
-  /** Applies without the key. It never changes, so that an upgraded cluster keeps its behavior. */
+  /** Applies if the key is missing, or its value is invalid. */
   default: T;
-  /** The value that a new cluster stores. */
-  initial?: T;
-  /** Marks a protection, and applies instead of an invalid value. Only the text "off" turns a protection off. */
-  safe?: T;
 }
 
 /** How the API server checks writes to a ConfigMap. */
@@ -32,8 +27,10 @@ export interface ConfigMapRules {
   errorsOf(key: string, text: string): string[] | undefined;
   /** Describes accepted values that do not have their full effect. */
   warningsOf?(data: ConfigData): string[];
-  /** Returns what a deletion of the ConfigMap would turn off. */
-  enabledBy?(data: ConfigData): string[];
+  /** Returns the keys that keep their stored value if a write omits them. */
+  keptKeys?(stored: ConfigData): string[];
+  /** Completes the sentence "Deleting it would ...". Returns undefined if a deletion changes nothing. */
+  effectOfDeletion?(stored: ConfigData): string | undefined;
   /** Set if the cluster never writes the ConfigMap, which may then be immutable. */
   isUserOwned?: boolean;
 }
@@ -51,9 +48,9 @@ export function textType(expected: string, isValid: (text: string) => boolean): 
 
 /** Returns the value that is in effect. */
 export function valueIn<T>(data: ConfigData | undefined, declared: ConfigKey<T>): T {
-  const text = data?.[declared.key];
+  const text = data && storedText(data, declared.key);
   if (text === undefined) return declared.default;
-  return declared.type.parse(text) ?? declared.safe ?? declared.default;
+  return declared.type.parse(text) ?? declared.default;
 }
 
 /** Implements `ConfigMapRules.errorsOf`. An unknown key has no type. */

@@ -2,7 +2,7 @@
 
 export const podFailoverSeconds = {
   min: 10,
-  newClusterDefault: 20,
+  default: 20,
   max: 86_400,
 };
 /** Upstream's --default-not-ready-toleration-seconds and --default-unreachable-toleration-seconds. */
@@ -15,7 +15,7 @@ export function isValidPodFailover(seconds: number): boolean {
 }
 
 /** Returns how long a pod without an explicit toleration stays on an unreachable node. */
-export function unreachableTolerationSeconds(failoverSeconds: number | undefined): number {
-  if (failoverSeconds === undefined) return upstreamTolerationSeconds;
+export function unreachableTolerationSeconds(failoverSeconds: number | "off"): number {
+  if (failoverSeconds === "off") return upstreamTolerationSeconds;
   return Math.max(1, failoverSeconds - overheadSeconds);
 }

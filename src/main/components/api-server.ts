@@ -22,7 +22,6 @@ import { tokenIssuer } from "#cluster/state/identity.ts";
 import { networkPolicyWarnings } from "#apiserver/admission/network-policy/plugin.ts";
 import { trivetConfigMaps } from "#apiserver/admission/trivet-config-maps.ts";
 import { undoManager } from "#ops/undo/plan/step.ts";
-import { journalDirectory } from "#ops/undo/journal/segments.ts";
 import { admissionWarnings } from "#kube/contracts/admission-plugins.ts";
 import { allKinds } from "#kube/kinds/all.ts";
 import { wildcardAddress } from "#kube/kinds/ip-families.ts";
@@ -38,7 +37,9 @@ import { frontProxyOf, listenWithCurrentKeys, tokenKeysOf } from "./api-trust.ts
 import { configMapRules } from "./config-map-rules.ts";
 import type { ControlPlaneContext, StartupPhase } from "./context.ts";
 import { managementOptions } from "./management.ts";
-import { SettingsWarnings } from "./settings-warnings.ts";
+import { cronJobZone } from "./cron-job-zone.ts";
+import { createComponentClient } from "./metrics.ts";
+import { settingsWarnings } from "./settings-warnings.ts";
 import { nodePortRangeOf } from "./own-ports.ts";
 
 export type NodeApi = Awaited<ReturnType<typeof startApiServer>>;
@@ -58,12 +59,11 @@ export async function startApiServer(
   const files = createApiFiles(node, () => phase().services?.client);
   lifecycle.add("configuration reloader", files.reloader);
   const encryption = lifecycle.add("encryption", await startNodeEncryption(node, files));
-  const settingsWarnings = new SettingsWarnings(() => server.registry);
-  const rules = configMapRules(identity.settings.clusterDomain);
+  const rules = configMapRules(() => server.registry, identity.settings.clusterDomain);
   const cluster = managementOptions(node, phase, async () => [
     ...encryptionWarnings(encryption, server.registry),
     ...admissionWarnings(identity.name, files.flags["disable-admission-plugins"]),
-    ...(await settingsWarnings.ofCluster(rules, journalDirectory(dataDir))),
+    ...(await settingsWarnings(server.registry, rules)),
   ]);
   const audit = await startNodeAudit(dataDir, files, () => server.registry, logger);
   lifecycle.add("audit log", audit.auditor);
@@ -76,6 +76,7 @@ export async function startApiServer(
     settings: identity.settings,
     nowMs: () => systemClock.nowMs(),
   };
+  const adminClient = () => createComponentClient(asUser(controllersUser, server.handler));
   const server: ApiServer = createApiServer({
     ...nodeOptions(node, files, verifyNode),
     backend: encryption.backend,
@@ -83,7 +84,7 @@ export async function startApiServer(
     configuredAuth: await startNodeAuthentication(files, tokenIssuer(identity.settings), node),
     resourcesAdded: addonsStarted,
     extraAdmission: [
-      settingsWarnings,
+      ...(node.apiOnly ? [] : [cronJobZone(() => server.registry, adminClient)]),
       trivetConfigMaps(rules, undoManager),
       networkPolicyWarnings(() => server.registry, { hasExternalCni: identity.settings.cni === "none" }),
     ],
@@ -161,9 +162,6 @@ function nodeOptions(
     },
     serviceCidr: identity.settings.serviceCidr,
     nodePorts: nodePortRangeOf(identity),
-    // API Priority and Fairness is always on with `--components api`. Otherwise it follows a cluster setting, which is
-    // on by default only in new clusters.
-    enforcesFlowControl: node.apiOnly,
     disabledAdmission: flags["disable-admission-plugins"],
     hasControllers: !node.apiOnly,
     advertise: { address: identity.address, port: node.apiPort },

@@ -20,8 +20,8 @@ const settings = (data: object) => ({
 const examples: [map: string, key: string, good: string, bad?: string][] = [
   [name, "volume-trash", "7d", "7"],
   [name, "undo-history", "10m", "9m"],
-  [name, "podFailoverSeconds", "20", "20s"],
-  [name, "loadBalancerPool", "192.0.2.8/29, 2001:db8::1", "192.0.2.9-192.0.2.1"],
+  [name, "pod-failover", "2m", "9s"],
+  [name, "load-balancer-pool", "192.0.2.8/29, 2001:db8::1", "192.0.2.9-192.0.2.1"],
   [name, "cronjob-time-zone", "Asia/Tokyo", "Tokyo"],
   ["trivet-addons", "fencing", "enabled", "true"],
   ["trivet-images", "catalogue.json", '{"images": [], "newer": 1}', '{"images": [1]}'],
@@ -76,26 +76,26 @@ test("undo restores an invalid value, which then blocks no other change", async 
   await assert.rejects(client.patch(...target, "merge", settings({ "audit-log": "yes" })), /Invalid value/);
 });
 
-test("a write that omits a protection keeps it", async (t) => {
+test("a write that omits a retention keeps it if the default is shorter", async (t) => {
   const { client, headers } = await start(t);
   const apply = (data: object) => client.patch(...target, "apply", settings(data), { fieldManager: "test" });
-  await apply({ "volume-trash": "7d", "audit-log": "off", podFailoverSeconds: "20" });
+  await apply({ "volume-trash": "7d", "undo-history": "1d", "audit-log": "on", "vxlan-filter": "off" });
   for (const write of [
     () => apply({}),
     () => client.update(configMaps, settings({})),
     () => client.patch(...target, "merge", { data: null }),
   ]) {
     assert.deepEqual((await write())["data"], { "volume-trash": "7d" });
-    assert.match(headers.pop()!, /volume-trash is a protection/);
+    assert.match(headers.pop()!, /volume-trash keeps its value/);
   }
 });
 
-test("a deletion is rejected if it would turn something off", async (t) => {
+test("a deletion is rejected if it would change a setting", async (t) => {
   const { client, configure } = await start(t);
   await configure(name, { "volume-trash": "7d" });
-  await assert.rejects(client.delete(...target), /would turn off volume-trash/);
-  await assert.rejects(client.deleteCollection(configMaps, { namespace }), /would turn off volume-trash/);
-  await client.update(configMaps, settings({ "volume-trash": "off" }));
+  await assert.rejects(client.delete(...target), /would reset volume-trash/);
+  await assert.rejects(client.deleteCollection(configMaps, { namespace }), /would reset volume-trash/);
+  await client.update(configMaps, settings({ "volume-trash": "24h" }));
   await client.delete(...target);
   await configure("trivet-addons", { fencing: "enabled" });
   await assert.rejects(client.delete(configMaps, namespace, "trivet-addons"), /would turn off fencing/);
@@ -103,14 +103,13 @@ test("a deletion is rejected if it would turn something off", async (t) => {
 
 test("settings that an earlier release made immutable are reported, and can be replaced", async (t) => {
   const { client, unchecked, status } = await start(t);
-  await unchecked(() => client.create(configMaps, { ...settings({ "audit-log": "on" }), immutable: true }));
+  await unchecked(() => client.create(configMaps, { ...settings({ "audit-log": "off" }), immutable: true }));
   assert.match((await status()).join(), /immutable/);
   await client.delete(...target);
 });
 
 test("the audit log is on while the settings cannot be decrypted", async (t) => {
   const { registry } = await start(t);
-  assert.equal(valueIn(cachedSettings(registry), clusterSettings.auditLog), false);
   const { cache } = storedOf(registry.builtIn("", "configmaps"));
   const stored = { value: new Uint8Array(), createRevision: 1, modRevision: 1, version: 1, lease: "0" };
   cache.replace(

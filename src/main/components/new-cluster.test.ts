@@ -1,5 +1,5 @@
 /**
- * Tests that a cluster's initial settings determine the tolerations of its pods, using a complete API server. The pod
+ * Tests that a cluster's settings determine the tolerations of its pods, using a complete API server. The pod
  * failover time runs from a node's failure until its pods run elsewhere. The unreachable toleration is 13 seconds
  * shorter, to allow for detecting the failure and starting the pods.
  */
@@ -18,11 +18,11 @@ import type { Pod } from "#kube/kinds/resources.ts";
 import type { Toleration } from "#kube/kinds/types/core-v1.d.ts";
 import { applyNewClusterDefaults } from "./new-cluster.ts";
 
-const initial = { podFailoverSeconds: 20 };
+const initial = { podFailover: "off" } as const;
 
-async function start(t: TestContext): Promise<Client> {
+async function start(t: TestContext, hasControllers = true): Promise<Client> {
   const backend = new MemoryBackend();
-  const server = testServer({ backend });
+  const server = testServer({ backend, hasControllers });
   t.after(async () => {
     await server.close();
     await backend.close();
@@ -47,10 +47,11 @@ async function tolerationSecondsOf(client: Client, ...tolerations: Toleration[])
   return pod.spec.tolerations?.map((each) => each.tolerationSeconds);
 }
 
-test("a new cluster gets the fast failover defaults, even if its first start is repeated", async (t) => {
+test("a new cluster stores no setting, and has the defaults, even if its first start is repeated", async (t) => {
   const client = await start(t);
   for (let starts = 0; starts < 2; starts++)
-    await applyNewClusterDefaults(client, { state: "creating", initial });
+    await applyNewClusterDefaults(client, { state: "creating", initial: {} });
+  assert.deepEqual((await client.get(configMaps, "kube-system", "trivet-settings")).data ?? {}, {});
   assert.deepEqual(await tolerationSecondsOf(client), [300, 7]);
   assert.equal(await readSetting(client, clusterSettings.undoHistory), "7d");
   assert.equal(await readSetting(client, clusterSettings.priorityAndFairness), true);
@@ -63,14 +64,15 @@ test("a new cluster gets the fast failover defaults, even if its first start is 
   assert.deepEqual(await tolerationSecondsOf(client, { operator: "Exists" }), [undefined]);
 });
 
-test("a restart, a join and an external datastore that is in use keep upstream's defaults", async (t) => {
+test("only the first start stores the chosen time, not a restart, a join or an external datastore that is in use", async (t) => {
   const client = await start(t);
   await applyNewClusterDefaults(client, { state: "ready", initial });
   await applyNewClusterDefaults(client, { state: "creating" });
   await client.create(nodes, { metadata: { name: "older" } });
   await applyNewClusterDefaults(client, { state: "creating", initial });
-  for (const setting of Object.values(clusterSettings))
-    assert.equal(await readSetting<unknown>(client, setting), setting.default);
+  assert.deepEqual(await tolerationSecondsOf(client), [300, 7]);
+  await client.delete(nodes, undefined, "older");
+  await applyNewClusterDefaults(client, { state: "creating", initial });
   assert.deepEqual(await tolerationSecondsOf(client), [300, 300]);
 });
 
@@ -78,12 +80,17 @@ test("new pods follow the setting, and an invalid value is ignored", async (t) =
   const client = await start(t);
   for (const [seconds, expected] of [
     [60, [300, 47]],
-    [undefined, [300, 300]],
+    [undefined, [300, 7]],
+    ["off", [300, 300]],
     [10, [300, 1]],
-    [-5, [300, 300]],
+    [-5, [300, 7]],
     [3600, [3587, 3587]],
   ] as const) {
     await writeSetting(client, clusterSettings.podFailover, seconds);
     assert.deepEqual(await tolerationSecondsOf(client), expected);
   }
+});
+
+test("an API server without controllers gives pods upstream's tolerations", async (t) => {
+  assert.deepEqual(await tolerationSecondsOf(await start(t, false)), [300, 300]);
 });

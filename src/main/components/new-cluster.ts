@@ -1,7 +1,4 @@
-/**
- * Writes the default cluster-wide settings and enables the default add-ons, when the first node of a new cluster
- * starts. Upgraded and restored clusters do not get these defaults, so that they keep their behavior.
- */
+/** Enables the default add-ons and stores the chosen pod failover time, when the first node of a new cluster starts. */
 import { defaultAddons } from "#kube/contracts/addons.ts";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
@@ -9,7 +6,6 @@ import { writeSetting } from "#kube/client/cluster-settings.ts";
 import type { Client } from "#kube/client/types.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { hostTimeZone } from "#lib/host/time-zone.ts";
 
 /**
  * Must be called before the kubelet starts. After a crash before that point, the next start repeats every write. If a
@@ -22,10 +18,7 @@ export async function applyNewClusterDefaults(
   if (state !== "creating" || initial === undefined) return;
   const nodes = await client.list(resources.nodes);
   if (nodes.items.length > 0) return;
-  await writeSetting(client, clusterSettings.podFailover, initial.podFailoverSeconds);
-  for (const setting of Object.values(clusterSettings))
-    if (setting.initial !== undefined) await writeSetting<unknown>(client, setting, setting.initial);
-  // The zone is stored, so that schedules do not shift when a node in another zone becomes the leader.
-  await writeSetting(client, clusterSettings.cronJobTimeZone, hostTimeZone());
+  // This also creates the ConfigMap, so that users can patch it.
+  await writeSetting(client, clusterSettings.podFailover, initial.podFailover);
   await updateEnabledAddons(client, (enabled) => new Set([...enabled, ...defaultAddons]));
 }

@@ -60,4 +60,9 @@ export const clusterMigrations: readonly DataMigration<ClusterMigrationContext, 
         nodes: createNodeDirectory(() => client, replica, identity.ports.api),
       }),
   },
+  {
+    name: "rename and remove keys of trivet-settings",
+    stage: "final",
+    run: async ({ client }) => (await import("./settings.ts")).migrateSettings(client),
+  },
 ];

@@ -64,11 +64,12 @@ function keepTimeZone(draft: Draft, sourceZone: string | undefined): void {
   );
   for (const { object, notes } of draft.copies("CronJob.batch")) {
     const spec = specOf<CronJobSpec>(object);
-    if (spec.timeZone !== undefined || spec.schedule?.includes("TZ=") || sourceZone === zone) continue;
+    if (spec.timeZone !== undefined || spec.schedule?.includes("TZ=")) continue;
+    if (zone !== undefined && sourceZone === zone) continue;
     if (sourceZone !== undefined && isTimeZone(sourceZone)) {
       spec.timeZone = sourceZone;
       notes.push(`gets the source's time zone, ${sourceZone}`);
-    } else notes.push(`has no timeZone, and runs in ${zone}`);
+    } else notes.push(`has no timeZone, and runs in ${zone ?? "the zone of Trivet's host"}`);
   }
 }
 

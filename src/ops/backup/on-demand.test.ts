@@ -48,9 +48,10 @@ test("daily backups follow the cluster's setting, and only a schedule replaces t
   const { api, backups } = await startNode(t);
   const send = jsonClient(api);
   const isEnabled = () => backups.status().dailyBackups?.enabled;
+  const maps = "/api/v1/namespaces/kube-system/configmaps";
+  await send("POST", maps, { metadata: { name: "trivet-settings" }, data: { "daily-backups": "off" } });
   assert.equal(isEnabled(), false);
-  const settings = { metadata: { name: "trivet-settings" }, data: { "daily-backups": "on" } };
-  await send("POST", "/api/v1/namespaces/kube-system/configmaps", settings);
+  await send("DELETE", `${maps}/trivet-settings`);
   await send("PUT", path, { ...defaultPolicy, passphrase: "a long passphrase" });
   assert.equal(isEnabled(), true);
   const bucket = { to: "s3://b", s3Endpoint: "127.0.0.1", schedule: "1d" };

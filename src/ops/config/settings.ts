@@ -127,7 +127,7 @@ export const settings = {
       "<duration>",
       value.podFailover,
       `how soon the pods of a failed node are replaced, or "off" for Kubernetes' 5 minutes`,
-      { default: podFailoverSeconds.newClusterDefault },
+      { default: podFailoverSeconds.default },
     ),
     addons: setting("<names>", addons, "built-in add-ons to enable; NAME=false disables one"),
     "custom-addons": setting(
@@ -247,7 +247,7 @@ export function configSchema(): JsonObject {
   };
 }
 
-/** The setting is kept, because its default depends on the release that created the cluster, and may delete data. */
+/** The setting is kept, because a return to its default may delete data. */
 function inConfigMap<T>(argument: string, configKey: ConfigKey<T>): Declaration<NonNullable<T>> {
   return setting(argument, shapeOf(configKey), describe(configKey), { ...kept, configKey });
 }
@@ -260,7 +260,7 @@ export function shapeOf<T>({ type }: ConfigKey<T>): Shape<NonNullable<T>> {
   );
 }
 
-function describe({ description, type, initial }: ConfigKey): string {
-  const preset = initial ? `; ${type.format(initial)} in a new cluster` : "";
+function describe({ description, type, default: value }: ConfigKey): string {
+  const preset = value ? `; default: ${type.format(value)}` : "";
   return `${description.replace(/^./, (first) => first.toLowerCase())} (${type.expected}${preset})`;
 }

@@ -1,6 +1,6 @@
 /** Converts the settings of `trivet up` or `trivet serve` into those that a new cluster stores in node.json. */
 import { defaultSettings } from "#cluster/state/defaults.ts";
-import type { ClusterSettings, InitialSettings } from "#cluster/state/identity.ts";
+import type { ClusterSettings } from "#cluster/state/identity.ts";
 import { cutOffReason, findOverlap, rangesOf } from "#cluster/state/range-overlaps.ts";
 import { chooseRanges } from "#cluster/state/ranges.ts";
 import { familiesIn } from "#kube/kinds/ip-families.ts";
@@ -32,10 +32,6 @@ export function newClusterSettings(values: Settings, address: string, host?: Hos
   if (reason !== undefined)
     throw new Error(`${reason}: choose free ranges with --cluster-cidr and --service-cidr`);
   return cluster;
-}
-
-export function initialSettings(time: number | "off" = settings["pod-failover"].default): InitialSettings {
-  return time === "off" ? {} : { podFailoverSeconds: time };
 }
 
 /** Says which ranges a new cluster gets, and why it does not get a default. */

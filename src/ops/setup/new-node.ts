@@ -13,7 +13,7 @@ import type { SettingsInput } from "#ops/config/sources.ts";
 import { familiesIn, familyOf } from "#kube/kinds/ip-families.ts";
 import { readHostNetwork, withoutPodNetworks } from "#network/overlay/host-networks.ts";
 import { rangeWarnings } from "./host-ranges.ts";
-import { describeRanges, initialSettings, newClusterSettings } from "./new-cluster.ts";
+import { describeRanges, newClusterSettings } from "./new-cluster.ts";
 import { newNode } from "./settings-input.ts";
 import type { SetupContext } from "./group.ts";
 import { mtuProblem } from "./groups/mtu.ts";
@@ -63,7 +63,7 @@ export function planBootstrap(
       throw new Error(
         `${originOf("role")} is ${role}, which cannot create a cluster: list a control-plane node in "join"`,
       );
-    const initial = initialSettings(all["pod-failover"]);
+    const initial = { podFailover: all["pod-failover"] };
     const host = setup.isSourceRunning === true ? withoutPodNetworks(readHostNetwork()) : readHostNetwork();
     const settings = newClusterSettings(all, node.address, host);
     const firstNode = inPrimaryFamily(node, settings);

@@ -110,12 +110,8 @@ export function reportDeletions(timeline: Timeline, selection: Selection): Delet
     .toSorted((a, b) => b.revision - a.revision);
 }
 
-export function describeHistoryRange({ start, retention }: Journal, nowMs: number): string {
-  const advice =
-    retention === undefined
-      ? '; "trivet settings set undo-history=7d" keeps a week of history from now on'
-      : "";
-  return `history reaches back to ${formatTime(start.timeMs)} (${formatAgo(start.timeMs, nowMs)}, revision ${start.revision}${advice})`;
+export function describeHistoryRange({ start }: Journal, nowMs: number): string {
+  return `history reaches back to ${formatTime(start.timeMs)} (${formatAgo(start.timeMs, nowMs)}, revision ${start.revision})`;
 }
 
 /** Describes the gaps in the history after `revision`. */

@@ -207,7 +207,7 @@ function podsWithUnlimitedHugePages({ nodes, pods }: ClusterObjects): string[] {
   return workloadsOf(
     pods.filter(
       (pod) =>
-        nodeNames.has(pod.spec.nodeName) &&
+        nodeNames.has(pod.spec.nodeName ?? "") &&
         !isMirrorPod(pod) &&
         !podLimits(pod.spec).keys().some(isHugePages),
     ),

@@ -96,6 +96,8 @@ export class VolumeCluster {
 
   async start(): Promise<this> {
     await this.#boot(new MemoryBackend());
+    // The trash would hide a deletion that should not have happened.
+    await writeSetting(this.client, clusterSettings.volumeTrash, "off");
     await updateEnabledAddons(this.client, () => new Set(["storage"]));
     await this.client.create(storageClasses, { metadata: { name: className }, provisioner: driverName });
     await this.#join();

@@ -12,6 +12,8 @@ import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { until } from "#lib/testing/until.test-support.ts";
+import { writeSetting } from "#kube/client/cluster-settings.ts";
+import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { createClient } from "#kube/client/client.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import type { ApiClient } from "#kube/client/types.ts";
@@ -64,6 +66,8 @@ export class StorageTestCluster {
 
   async start(...moreControllers: Controller[]): Promise<void> {
     await this.server.ready();
+    // The tests observe deletions on the disk. sim/volumes covers the trash.
+    await writeSetting(this.client, clusterSettings.volumeTrash, "off");
     this.#manager = startManager({
       client: this.clientWithNodes,
       onLeadership: (callback) => this.#backend.onLeadership(callback),

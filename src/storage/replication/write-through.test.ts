@@ -45,8 +45,9 @@ test("the cluster's setting applies to new volumes whose class does not decide",
   const valueFor = async (claim: string, className?: string) =>
     (await cluster.waitFor(replicatedVolumes, await cluster.request(claim, "n1", className))).spec
       .writeThrough;
+  await writeSetting(cluster.client, clusterSettings.volumeWriteThrough, false);
   assert.equal(await valueFor("earlier"), undefined);
-  await writeSetting(cluster.client, clusterSettings.volumeWriteThrough, true);
+  await writeSetting(cluster.client, clusterSettings.volumeWriteThrough, undefined);
   assert.equal(await valueFor("later"), true);
   assert.equal(await valueFor("exempt", "cached"), undefined);
 });

@@ -4,7 +4,7 @@ import { resolve } from "node:path";
 import { parseDurationIn } from "#lib/base/duration.ts";
 import { joinHostPort, stripBrackets } from "#lib/base/host-port.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
-import { isValidPodFailover, podFailoverSeconds } from "#kube/contracts/pod-failover.ts";
+import { isValidPodFailover } from "#kube/contracts/pod-failover.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { familyOf, ipFamilies as allFamilies } from "#kube/kinds/ip-families.ts";
 import { formatCidr, parseCidr } from "#kube/kinds/ip.ts";
@@ -184,7 +184,7 @@ export const days = scalar(
 );
 
 export const podFailover = scalar(
-  `whole seconds from ${podFailoverSeconds.min}s to ${podFailoverSeconds.max / 3600}h, such as 20s or 2m, or "off" for Kubernetes' 5 minutes`,
+  clusterSettings.podFailover.type.expected,
   { type: ["string", "integer", "boolean"] },
   (input): number | "off" | undefined => {
     if (parseYamlBoolean(input) === false) return "off";

@@ -4,6 +4,7 @@
  */
 import { errorMessage } from "#lib/base/errors.ts";
 import { valueIn } from "#kube/contracts/config-key.ts";
+import { storedText } from "#kube/contracts/former-settings.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { hostPorts } from "#kube/kinds/core/host-ports.ts";
 import * as balancing from "#kube/contracts/load-balancing.ts";
@@ -81,7 +82,7 @@ function allocateAll(view: View, requests: Request[], others: Service[]): Map<Re
     .map(balancing.toBalancerNode)
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   const settings = view.get(configMaps, settingsNamespace, settingsName)?.data ?? {};
-  const poolText = settings[clusterSettings.loadBalancerPool.key];
+  const poolText = storedText(settings, clusterSettings.loadBalancerPool.key);
   if (poolText === undefined)
     return allocateNodeAddresses(requests, {
       nodes: balancerNodes,

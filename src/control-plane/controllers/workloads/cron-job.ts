@@ -135,7 +135,7 @@ function* activeJobs(
 
 function* followSchedule(view: View, state: State, nowMs: number): Plan {
   const settings = view.get(configMaps, settingsNamespace, settingsName);
-  const clusterZone = valueIn(settings?.data, clusterSettings.cronJobTimeZone);
+  const clusterZone = valueIn(settings?.data, clusterSettings.cronJobTimeZone) ?? "UTC";
   const { zone, dueMs, nextMs, warnings } = timesOf(state.cronJob, clusterZone, nowMs);
   if (nextMs !== undefined) yield* requeueAfter(nextMs - nowMs + timerSlackMs);
   for (const [reason, message] of warnings) yield* record(state.cronJob, "Warning", reason, message);

@@ -13,7 +13,6 @@ import { settings } from "#ops/config/settings.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";
 import { groupOf, type SettingsGroup } from "../group.ts";
-import { initialSettings } from "../new-cluster.ts";
 
 /**
  * Both tokens are written together. A joining host that finds other tokens but not its own assumes that it has reached
@@ -54,9 +53,8 @@ const voters = groupOf("voters", (voters = settings.voters.default, { dataDir, i
 );
 
 const podFailover = groupOf("pod-failover", (time, { dataDir, identity }) => {
-  const seconds = initialSettings(time).podFailoverSeconds;
   const send = () =>
-    withAdminClient(dataDir, (client) => writeSetting(client, clusterSettings.podFailover, seconds));
+    withAdminClient(dataDir, (client) => writeSetting(client, clusterSettings.podFailover, time));
   return {
     facts: singleItem(typeof time === "number" ? `${time}s` : time),
     isAtomic: true,

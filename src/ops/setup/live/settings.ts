@@ -7,6 +7,7 @@ import { readSettingsData, writeSetting } from "#kube/client/cluster-settings.ts
 import { didYouMean } from "#kube/config-file/did-you-mean.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { type ConfigData, type ConfigKey, valueIn } from "#kube/contracts/config-key.ts";
+import { describeFormerKey } from "#kube/contracts/former-settings.ts";
 import { isBuiltInAddon } from "#kube/contracts/addons.ts";
 import { formatRange, parseRanges } from "#kube/kinds/ip-ranges.ts";
 import { callManagement } from "#ops/admin-client/management-client.ts";
@@ -22,8 +23,7 @@ export interface LiveSetting {
   description: string;
   /** Where the value is stored, if that is the ConfigMap trivet-settings. */
   configKey?: ConfigKey;
-  /** The value in a new cluster. */
-  initial: string;
+  default: string;
   /** Returns the value in the form that `read` has. Throws if it is invalid. */
   parse(text: string): string;
   read(cluster: ClusterState): string;
@@ -50,16 +50,14 @@ const { apiAddress, cronJobTimeZone, loadBalancerPool, podFailover } = clusterSe
 const writeOptions = { deadlineMs: 40_000 };
 
 const refinements = new Map<ConfigKey, Partial<LiveSetting>>();
-refinements.set(cronJobTimeZone, { initial: hostTimeZone() });
+refinements.set(cronJobTimeZone, {
+  default: hostTimeZone(),
+  read: ({ data }) => valueIn(data, cronJobTimeZone) ?? hostTimeZone(),
+});
 refinements.set(podFailover, {
-  name: "pod-failover",
-  initial: withUnit(settings["pod-failover"].default),
-  parse: (text) => withUnit(parseSetting("pod-failover", text)),
-  read: ({ data }) => withUnit(valueIn(data, podFailover) ?? "off"),
-  plan: (value, { dataDir }) => planWrite(dataDir, podFailover, value.replace(/s$/, "")),
+  parse: (text) => podFailover.type.format(parseSetting("pod-failover", text)),
 });
 refinements.set(apiAddress, {
-  name: "api-address",
   parse: (text) => parseSetting("api-address", text),
   async plan(value, { dataDir }, warn) {
     await checkApiAddress(dataDir, value);
@@ -68,7 +66,6 @@ refinements.set(apiAddress, {
   },
 });
 refinements.set(loadBalancerPool, {
-  name: "load-balancer-pool",
   parse: (text) => (text === "off" ? text : parseRanges(text).map(formatRange).join()),
   async plan(value, { dataDir }, warn) {
     await checkPool(dataDir, value === "off" ? undefined : value, warn);
@@ -79,7 +76,7 @@ refinements.set(loadBalancerPool, {
 const voters: LiveSetting = {
   name: "voters",
   description: "The desired number of datastore voters: 3, 5 or 7",
-  initial: String(settings.voters.default),
+  default: String(settings.voters.default),
   parse: (text) => String(parseSetting("voters", text)),
   read: ({ status }) => String(status.highAvailability.voterTarget),
   async plan(value, { dataDir, status }) {
@@ -94,10 +91,12 @@ export const liveSettings: readonly LiveSetting[] = Object.values<ConfigKey>(clu
   .concat(voters)
   .toSorted((a, b) => a.name.localeCompare(b.name));
 
-/** Also accepts the key in the ConfigMap. For a setting of another kind, the error names its command. */
+/** For a setting of another kind, the error names its command. */
 export function findSetting(name: string): LiveSetting {
-  const found = liveSettings.find((each) => each.name === name || each.configKey?.key === name);
+  const found = liveSettings.find((each) => each.name === name);
   if (found !== undefined) return found;
+  const former = describeFormerKey(name);
+  if (former !== undefined) throw new Error(former);
   if (Object.hasOwn(settings, name))
     throw new Error(`${name} is managed by "trivet up": set it in config.yaml, or with --${name}`);
   if (isBuiltInAddon(name)) throw new Error(`${name} is an add-on: see "trivet addons"`);
@@ -112,10 +111,10 @@ export async function readClusterState(dataDir: string, needed = liveSettings): 
   return { dataDir, status, data: needsData ? await withAdminClient(dataDir, readSettingsData) : {} };
 }
 
-/** Checks all values before any is written. They must come from `parse`. */
+/** Checks all values before any is written. They must come from `parse`. Undefined unsets a setting. */
 export async function planChanges(
   cluster: ClusterState,
-  values: ReadonlyMap<LiveSetting, string>,
+  values: ReadonlyMap<LiveSetting, string | undefined>,
   warn: (text: string) => void,
 ): Promise<SettingChange[]> {
   const keys = new Set(values.keys().map(({ configKey }) => configKey));
@@ -124,22 +123,33 @@ export async function planChanges(
       "api-address and load-balancer-pool are checked against each other: change one at a time",
     );
   const changes: SettingChange[] = [];
-  for (const [setting, to] of values) {
-    const apply = await setting.plan(to, cluster, warn);
-    changes.push({ name: setting.name, from: setting.read(cluster), to, apply });
+  for (const [setting, value] of values) {
+    const { name, configKey } = setting;
+    const to = value ?? setting.default;
+    const write = await setting.plan(to, cluster, warn);
+    const apply = async (): Promise<void> => {
+      await write();
+      // Admission lets no write remove a retention that is longer than the default, so the default is written first.
+      if (value === undefined && configKey?.default !== undefined)
+        await withAdminClient(
+          cluster.dataDir,
+          (client) => writeSetting(client, configKey, undefined),
+          writeOptions,
+        );
+    };
+    changes.push({ name, from: setting.read(cluster), to, apply });
   }
   return changes;
 }
 
 function declaredSetting(configKey: ConfigKey): LiveSetting {
-  const { key, description, type, initial } = configKey;
-  const format = (value: unknown): string =>
-    value === undefined ? (initial === undefined ? "off" : "unset") : type.format(value!);
+  const { key, description, type } = configKey;
+  const format = (value: unknown): string => (value === undefined ? "off" : type.format(value!));
   return {
     name: key,
     description,
     configKey,
-    initial: format(initial ?? configKey.default),
+    default: format(configKey.default),
     parse: (text) => format(parseFlagValue(shapeOf(configKey), key, [text])),
     read: ({ data }) => format(valueIn(data, configKey)),
     plan: (value, { dataDir }) => planWrite(dataDir, configKey, value),
@@ -156,8 +166,4 @@ async function planWrite(dataDir: string, key: ConfigKey, text: string): Promise
     );
   await write(true);
   return () => write(false);
-}
-
-function withUnit(seconds: number | "off"): string {
-  return seconds === "off" ? seconds : `${seconds}s`;
 }

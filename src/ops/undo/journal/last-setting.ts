@@ -8,7 +8,7 @@ import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 
-/** Returns undefined if the cluster has never had the setting. */
+/** Returns undefined if the node has never recorded history. */
 export async function readLastSetting(directory: string): Promise<string | undefined> {
   const text = await readFile(join(directory, "retention"), "utf8").catch(ignoreErrorCodes("ENOENT"));
   return clusterSettings.undoHistory.type.parse(text ?? "");

@@ -6,7 +6,6 @@ import { readFile } from "node:fs/promises";
 import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Change, ChangeType, Point } from "../plan/timeline.ts";
-import { readLastSetting } from "./last-setting.ts";
 import type { JournalRecord } from "./record.ts";
 import { decodeRecords, decodeEncrypted, identityOf } from "./record.ts";
 import { listSegments } from "./segments.ts";
@@ -21,8 +20,6 @@ export interface Journal {
   /** Ranges in which changes may be missing, because the node was down, or records are corrupt or undecryptable. */
   gaps: { from: Point; to: Point }[];
   sizeBytes: number;
-  /** The retention setting as the user typed it, or undefined if the cluster has none. */
-  retention: string | undefined;
 }
 
 /** Throws or rejects if the value cannot be decrypted. */
@@ -37,7 +34,6 @@ export async function readJournal(
   afterRevision = 0,
   decrypt?: Decrypt,
 ): Promise<Journal | undefined> {
-  const retention = await readLastSetting(directory);
   let journal: Journal | undefined;
   for (const { path } of await listSegments(directory)) {
     // The node may just have removed its oldest file.
@@ -51,7 +47,7 @@ export async function readJournal(
         continue;
       }
       const end = { revision: record.revision, timeMs: record.timeMs };
-      journal ??= { start: end, end, changes: [], gaps: [], sizeBytes: 0, retention };
+      journal ??= { start: end, end, changes: [], gaps: [], sizeBytes: 0 };
       const mayHaveGap = isSegmentStart || batch.some((each) => each === undefined || each.type === "gap");
       if (mayHaveGap && end.revision > journal.end.revision)
         journal.gaps.push({ from: journal.end, to: end });

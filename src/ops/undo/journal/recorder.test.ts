@@ -17,7 +17,6 @@ import type { Backend, Operation } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { until } from "#lib/testing/until.test-support.ts";
-import { writeLastSetting } from "./last-setting.ts";
 import { readJournal } from "./read.ts";
 import { Recorder } from "./recorder.ts";
 import { encodeMarker } from "./record.ts";
@@ -26,7 +25,7 @@ import { listSegments } from "./segments.ts";
 const dayMs = 86_400_000;
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
-async function setUp(t: TestContext, { maxBytes = 1 << 20, isSet = true } = {}) {
+async function setUp(t: TestContext, { maxBytes = 1 << 20 } = {}) {
   const root = mkdtempSync(join(tmpdir(), "trivet-undo-"));
   const directory = join(root, "undo");
   const backend = new MemoryBackend();
@@ -40,7 +39,6 @@ async function setUp(t: TestContext, { maxBytes = 1 << 20, isSet = true } = {}) 
   let skipped = 0;
   const start = () =>
     new Recorder({ backend: withSkippedRevisions(backend, skipped), directory, clock, logger, maxBytes });
-  if (isSet) await writeLastSetting(directory, "7d");
   let recorder = start();
   t.after(async () => {
     await recorder.close();
@@ -50,7 +48,7 @@ async function setUp(t: TestContext, { maxBytes = 1 << 20, isSet = true } = {}) 
     backend.transact({ compare: [], success: [operation], failure: [] });
   const keyOf = (name: string) => `/registry/configmaps/kube-system/${name}`;
   const read = async () => (await recorder.catchUp(), readJournal(directory));
-  if (isSet) await read();
+  await read();
   return {
     directory,
     timers,
@@ -230,15 +228,13 @@ test("disabling the history removes the files, and enabling it again does not ba
   assert.deepEqual(await node.changeLog(), ["created b", "changed trivet-settings"]);
 });
 
-test("without a setting, records only on demand, and a deleted setting stays in effect", async (t) => {
-  const node = await setUp(t, { isSet: false });
+test("records without a setting, and a deleted setting that was longer than the default stays in effect", async (t) => {
+  const node = await setUp(t);
   await node.put("a");
-  await node.whileDown(async () => assert.deepEqual(await listSegments(node.directory), []));
-  assert.deepEqual(await node.changeLog(), ["created a"]);
-  await node.put("trivet-settings", { data: { "undo-history": "7d" } });
+  await node.put("trivet-settings", { data: { "undo-history": "30d" } });
   await node.read();
   await node.whileDown(() => node.remove("trivet-settings"));
-  node.advance(dayMs);
+  node.advance(10 * dayMs);
   assert.deepEqual(await node.changeLog(), [
     "created a",
     "created trivet-settings",

@@ -22,10 +22,6 @@ const flushThresholdBytes = 256 << 10;
 const maxPendingBytes = 32 << 20;
 const retryMs = 2000;
 const catchUpTimeoutMs = 20_000;
-/**
- * Without a retention setting, recording starts when a command needs it, and keeps as much history as the datastore.
- */
-const onDemandRetentionMs = 300_000;
 /** Each restore or recovery skips this many revisions. */
 const skippedRevisions = 1_000_000_000;
 
@@ -50,7 +46,6 @@ export class Recorder {
   #position: Point = { revision: 0, timeMs: 0 };
   #setting: string | undefined;
   #retentionMs = 0;
-  #wasRequested = false;
   #error: Error | undefined;
   #closed = false;
   readonly #waiters = new Set<() => void>();
@@ -64,9 +59,7 @@ export class Recorder {
   /** Resolves when every write that was acknowledged before the call is in the journal. Rejects if that fails. */
   async catchUp(): Promise<void> {
     const revision = await this.#options.backend.readRevision();
-    const isFirstRequest = !this.#wasRequested && this.#setting === undefined;
-    this.#wasRequested = true;
-    if (isFirstRequest || this.#error !== undefined) this.#restart();
+    if (this.#error !== undefined) this.#restart();
     await new Promise<void>((resolve, reject) => {
       const timer = this.#options.clock.setTimer(catchUpTimeoutMs, () => {
         this.#waiters.delete(check);
@@ -111,8 +104,7 @@ export class Recorder {
     if (this.#closed) return;
     const last = await readLastSetting(directory);
     this.#setting = settingIn(kvs[0]?.value, last);
-    const unsetMs = this.#wasRequested ? onDemandRetentionMs : 0;
-    this.#retentionMs = this.#setting === undefined ? unsetMs : retentionMs(this.#setting);
+    this.#retentionMs = retentionMs(this.#setting);
     let end = await this.#segments.open();
     if (this.#retentionMs === 0) {
       await this.#segments.clear();
@@ -134,8 +126,7 @@ export class Recorder {
       const now = { revision: this.#position.revision, timeMs: clock.nowMs() };
       await this.#segments.append(end ? [encodeMarker("gap", now)] : [], now, now.timeMs, this.#retentionMs);
     }
-    if (this.#setting !== undefined && this.#setting !== last)
-      await writeLastSetting(directory, this.#setting);
+    if (this.#setting !== last) await writeLastSetting(directory, this.#setting);
     if (!this.#closed) this.#startWatch(newest);
   }
 
@@ -243,11 +234,12 @@ function isReverted(revision: number, newest: number, compactRevision: number): 
   return newest < revision || (jumps > 0 && compactRevision - jumps * skippedRevisions < revision);
 }
 
-/** The last valid value outranks the safe one, which could be shorter and would then delete history. */
-function settingIn(configMap: Uint8Array | undefined, last: string | undefined): string | undefined {
+/** If the value is missing or invalid, the default must not delete history that the last valid value kept. */
+function settingIn(configMap: Uint8Array | undefined, last = "off"): string {
   const data = (configMap && parseObject(configMap))?.["data"] as Record<string, string> | undefined;
   const { undoHistory } = clusterSettings;
-  return valueIn(data, { ...undoHistory, default: last, safe: last ?? undoHistory.safe });
+  const isLonger = retentionMs(last) > retentionMs(undoHistory.default);
+  return valueIn(data, isLonger ? { ...undoHistory, default: last } : undoHistory);
 }
 
 function isExpired(error: Error | undefined): boolean {

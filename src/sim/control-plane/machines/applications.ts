@@ -19,10 +19,9 @@ const pinLabel = "example.com/disk";
 /** `web` and `db` have one replica per node. `patient` has its own toleration for unreachable nodes. */
 export async function deploy(site: Site): Promise<void> {
   const { world, machines, layout, random } = site;
-  if (layout.podFailover)
-    await applyConfigMap(site, settingsName, {
-      [clusterSettings.podFailover.key]: String(podFailoverSeconds.newClusterDefault),
-    });
+  await applyConfigMap(site, settingsName, {
+    [clusterSettings.podFailover.key]: layout.podFailover ? `${podFailoverSeconds.default}s` : "off",
+  });
   await setFencing(site, layout.fencing);
   await setPinLabel(site, random.pick(machines)!, true);
   const toleration = {
