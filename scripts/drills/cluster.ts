@@ -161,9 +161,9 @@ export class DrillCluster {
 
 function summary(result: PromiseSettledResult<ReplicaStatus>): unknown {
   if (result.status === "rejected") return String(result.reason);
-  const { ready, memberId, leaderId, term, appliedIndex, trouble, members } = result.value;
+  const { ready, memberId, leaderId, term, appliedIndex, writeProblem, members } = result.value;
   const memberStates = members.map(
     ({ name, role, online, lagEntries }) => `${name} ${role} ${online} ${lagEntries}`,
   );
-  return { ready, isLeader: memberId === leaderId, term, appliedIndex, trouble, members: memberStates };
+  return { ready, isLeader: memberId === leaderId, term, appliedIndex, writeProblem, members: memberStates };
 }

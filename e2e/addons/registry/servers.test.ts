@@ -156,7 +156,7 @@ test("a port that is in use is reported, and bound once it is free", { skip }, a
   await a.stop();
   free = await listen(createServer(), "127.0.0.2");
   await a.enable();
-  assert.match(a.report(), /"trouble":"on a: port 32000/);
+  assert.match(a.report(), /"error":"on a: port 32000/);
   free();
   await waitFor("the registry", () => a.report().startsWith('{"notes":'));
 });

@@ -25,7 +25,7 @@ export interface AddonContext extends ApiExtensions {
 
 export interface RunningAddon {
   /** Returns the current error, if any, and informational lines for `trivet status`. */
-  report?(): { trouble: string | undefined; notes: string[] };
+  report?(): { error: string | undefined; notes: string[] };
   /** Returns warnings for `trivet status` and the dashboard, each in the form "problem; next step". */
   warnings?(): string[];
   /** Returns metrics for the API server's /metrics. */

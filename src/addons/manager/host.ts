@@ -106,7 +106,7 @@ export class AddonHost {
       requires,
       enabled: enabled.has(name),
       running: this.#running.has(name),
-      error: this.#errors.get(name) ?? this.#running.get(name)?.report?.().trouble,
+      error: this.#errors.get(name) ?? this.#running.get(name)?.report?.().error,
     }));
   }
 

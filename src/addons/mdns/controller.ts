@@ -66,7 +66,7 @@ export function startMdnsController(options: ControllerOptions): RunningAddon {
   }
 
   return {
-    report: () => ({ trouble: latest?.errors.join("; ") || undefined, notes: [] }),
+    report: () => ({ error: latest?.errors.join("; ") || undefined, notes: [] }),
     warnings() {
       const conflicts = latest?.problems.filter(({ reason }) => reason === "NameConflict") ?? [];
       const advice = `choose another name, or annotate the object with ${publishAnnotation}=false`;

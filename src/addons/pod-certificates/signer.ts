@@ -41,7 +41,7 @@ export function startSigner(options: SignerOptions): RunningAddon {
     if (leading) signer = new Signer(options, term);
   });
   return {
-    report: () => ({ trouble: signer?.error, notes: [] }),
+    report: () => ({ error: signer?.error, notes: [] }),
     async close() {
       unsubscribe();
       stop();

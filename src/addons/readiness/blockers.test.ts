@@ -39,7 +39,7 @@ function watchAddon(name: string, cluster: { nodes: Node[]; pods: Pod[] }) {
     { list } as ApiClient,
     [name],
   );
-  const addons = [{ name, description: "", enabled: true, running: true, trouble: "" }];
+  const addons = [{ name, description: "", enabled: true, running: true }];
   return { sentPods, poll: async () => (await find(addons)).map(({ kind, cause }) => `${kind}: ${cause}`) };
 }
 
@@ -86,7 +86,7 @@ test("a failing metrics API is reported with its add-on, and with the APIService
       } as never;
     };
     const checks = { addonCheck: async () => addonParts.metrics?.check?.() };
-    const addons = [{ name: "metrics", description: "", enabled: true, running: true, trouble: "" }];
+    const addons = [{ name: "metrics", description: "", enabled: true, running: true }];
     const found = await createBlockerFinder(checks, { list } as ApiClient, ["metrics"])(addons);
     assert.match(found.map(({ addon, kind, cause }) => `${addon} ${kind}: ${cause}`).join(), expected);
   }

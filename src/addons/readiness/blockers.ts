@@ -34,9 +34,9 @@ export function createBlockerFinder(
       isEnabled: (name) => addons.some((each) => each.name === name && each.enabled),
     };
     const blockers: Blocker[] = [];
-    for (const { name, trouble } of addons.filter((each) => each.enabled && names.includes(each.name))) {
+    for (const { name, error } of addons.filter((each) => each.enabled && names.includes(each.name))) {
       const check = await checks.get(name);
-      const findings = trouble ? [fault(trouble)] : await findingsOf(check, cluster);
+      const findings = error ? [fault(error)] : await findingsOf(check, cluster);
       blockers.push(...findings.map((each) => ({ addon: name, ...each })));
     }
     return blockers;

@@ -54,9 +54,9 @@ test("pulls go to the standby first while the primary is down or failing", () =>
 
 test("the status reports a copy only if a complete copy is available", () => {
   const full = { ...both, standbyState: "disk full" };
-  assert.match(describePlacement(both, nodes("a b", "a")).trouble!, /b serves pulls.*move --force" on b/);
+  assert.match(describePlacement(both, nodes("a b", "a")).error!, /b serves pulls.*move --force" on b/);
   assert.match(
-    describePlacement(full, nodes("a b", "a")).trouble!,
+    describePlacement(full, nodes("a b", "a")).error!,
     /no other node has all images.* until a is back/,
   );
   assert.match(describePlacement(full, nodes("a b")).notes[1] ?? "", /no complete copy on b \(disk full\)/);

@@ -60,20 +60,20 @@ export function servingAddresses(placement: Placement, nodes: Nodes): string[] {
 export function describePlacement(
   placement: Placement,
   nodes: Nodes,
-): { trouble: string | undefined; notes: string[] } {
+): { error: string | undefined; notes: string[] } {
   const { primary = "", primaryState = "starting", standby = "", standbyState, lost } = placement;
   const node = nodes.get(primary);
   if (node === undefined)
-    return { trouble: `waiting for ${standby || "a node"} to become the primary`, notes: [] };
+    return { error: `waiting for ${standby || "a node"} to become the primary`, notes: [] };
   if (!node.isReady) {
     const hasCopy = nodes.get(standby)?.isReady === true && completeStates.has(standbyState);
     const impact = hasCopy
       ? `${standby} serves pulls, and pushes fail until ${primary} is back or you run "trivet registry move --force" on ${standby}`
       : `no other node has all images, so pushes and pulls fail until ${primary} is back`;
-    return { trouble: `${primary} is not Ready: ${impact}`, notes: [] };
+    return { error: `${primary} is not Ready: ${impact}`, notes: [] };
   }
   return {
-    trouble: primaryState === serving ? undefined : `on ${primary}: ${primaryState}`,
+    error: primaryState === serving ? undefined : `on ${primary}: ${primaryState}`,
     notes: [
       `${registryHost}, stored on ${primary} (${joinHostPort(node.address, registryPort)})`,
       describeRedundancy(placement, nodes),

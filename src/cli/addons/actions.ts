@@ -6,7 +6,7 @@ import { existsSync } from "node:fs";
 import { basename, resolve } from "node:path";
 import { isBuiltInAddon } from "#kube/contracts/addons.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
-import { listAddons, toggleAddons } from "#ops/admin-client/addons.ts";
+import { encodeAddon, listAddons, toggleAddons } from "#ops/admin-client/addons.ts";
 import { parseAddonArguments } from "./arguments.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { resolveCustomAddonName, isAddonSource } from "#addons/installer/source.ts";
@@ -40,7 +40,7 @@ export async function addonsCommand(
   flags: { dataDir: string; format: "pretty" | "json" },
 ): Promise<void> {
   const addons = await listAddons(flags.dataDir);
-  if (flags.format === "json") context.print(json({ addons }));
+  if (flags.format === "json") context.print(json({ addons: addons.map(encodeAddon) }));
   else
     context.print(
       table(
@@ -204,10 +204,10 @@ async function toggleBuiltIn(
   if (errors.length > 0) process.exitCode = 1;
 }
 
-function stateOf({ enabled, running, trouble: lastError, waitsFor, origin }: ListedAddon): string {
+function stateOf({ enabled, running, error, waitsFor, origin }: ListedAddon): string {
   const disabledState = origin === undefined ? "disabled" : "being removed";
   const desiredState = enabled ? "enabled" : disabledState;
-  if (lastError) return `${desiredState}, failing: ${lastError}`;
+  if (error) return `${desiredState}, failing: ${error}`;
   if (waitsFor) return `${desiredState}, waiting for ${waitsFor}`;
   return enabled && !running ? "enabled, starting" : desiredState;
 }

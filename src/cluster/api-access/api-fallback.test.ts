@@ -77,8 +77,8 @@ function setUp(reachability: Record<string, Reachability>) {
     apiAddress: `${name}:16443`,
     replicating: name !== "other",
   }));
-  const setReady = (ready: boolean, trouble?: string) =>
-    listeners.forEach((each) => each({ ready, trouble, members, memberId: "self" } as ReplicaStatus));
+  const setReady = (ready: boolean, writeProblem?: string) =>
+    listeners.forEach((each) => each({ ready, writeProblem, members, memberId: "self" } as ReplicaStatus));
   const client = createClient({ transport: fallback.wrap(new TestApi().handler), userAgent: "test" });
   return { client, remote, open, setReady };
 }

@@ -80,7 +80,7 @@ export class ApiFallback {
 
   #selectServer(): void {
     const { logger } = this.#options;
-    const { ready = true, trouble } = this.#status ?? {};
+    const { ready = true, writeProblem } = this.#status ?? {};
     if (ready && this.#remote !== undefined) {
       logger.info("switched back to the local API server");
       void this.#remote.close();
@@ -89,14 +89,15 @@ export class ApiFallback {
     if (ready || this.#remote !== undefined) return;
     const endpoints = this.#usableMembers(this.#status!).flatMap(({ apiAddress }) => apiAddress || []);
     if (endpoints.length === 0) return;
-    const reason = trouble === undefined ? "leader is unreachable" : "datastore disk is full";
+    const reason = writeProblem === undefined ? "leader is unreachable" : "datastore disk is full";
     logger.warn(`${reason}; switching to the API servers of other nodes`, { endpoints });
     this.#remote = this.#options.connect(endpoints);
     for (const watch of this.#localWatches) watch.abort();
   }
 
-  #usableMembers({ members, memberId, trouble }: ReplicaStatus): ReplicaStatus["members"] {
-    if (trouble !== undefined) return members.filter(({ id, replicating }) => replicating && id !== memberId);
+  #usableMembers({ members, memberId, writeProblem }: ReplicaStatus): ReplicaStatus["members"] {
+    if (writeProblem !== undefined)
+      return members.filter(({ id, replicating }) => replicating && id !== memberId);
     const reachOf = (name: string) => this.#options.machines.reachOf(name);
     if (!members.some(({ name }) => reachOf(name) === "indirect")) return [];
     return members.filter(({ name }) => reachOf(name) === "direct");

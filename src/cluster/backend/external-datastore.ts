@@ -142,7 +142,7 @@ function statusOf(
     members: lastStatus.members.map((each) => ({ ...each, witness: false })),
     voterTarget: 0,
     decisions: [],
-    trouble: problem,
+    writeProblem: problem,
     external: { endpoints, ...health },
   };
 }

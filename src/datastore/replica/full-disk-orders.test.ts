@@ -56,7 +56,7 @@ async function runSteps(role: "follower" | "leader", steps: readonly Step[]): Pr
     if (typeof read === "string") {
       assert.ok(host.disk.full, `after "${step}", the member has not rejoined: ${read}`);
       assert.match(read, /disk is full/, `after "${step}", a read fails with: ${read}`);
-      assert.match(host.node.status().trouble ?? "", /disk is full/);
+      assert.match(host.node.status().writeProblem ?? "", /disk is full/);
       assert.equal(world.node(other).status().failuresToQuorumLoss, 0);
     } else {
       const keys = new Set(read.kvs.map(({ key }) => key));

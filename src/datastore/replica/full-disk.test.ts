@@ -72,7 +72,7 @@ test("a voter does not vote until it has space to persist the vote, and no data 
   await world.run(10_000);
   assert.equal(world.leader(), -1, "one vote of three is not enough");
   assert.deepEqual(world.node(full).replica.log.hardState, before);
-  assert.match(world.node(full).status().trouble ?? "", /disk is full/);
+  assert.match(world.node(full).status().writeProblem ?? "", /disk is full/);
   // The power cut loses the pending vote, which is safe because the vote was never sent.
   world.kill(full);
   machineOf(world, full).disk.powerCut();
@@ -95,12 +95,12 @@ test("a leader with a full store transfers leadership, and catches up once it ha
   for (; world.leader() === full && written < 100; written++)
     await world.during(world.node(other).backend.transact(put(`/f${written}`, 4000)));
   await world.until(() => world.leader() >= 0 && world.leader() !== full, "another leader");
-  assert.match(world.node(full).status().trouble ?? "", /disk is full/);
+  assert.match(world.node(full).status().writeProblem ?? "", /disk is full/);
   for (const end = written + 20; written < end; written++)
     await world.during(world.node(other).backend.transact(put(`/f${written}`, 4000)));
   machineOf(world, full).state.full = false;
   await world.until(() => equalStates(world), "equal states");
-  assert.equal(world.node(full).status().trouble, undefined);
+  assert.equal(world.node(full).status().writeProblem, undefined);
   assert.equal(await countKeys(world, full, "/f"), written);
 });
 
@@ -135,7 +135,7 @@ test("the start waits instead of failing if the disk is too full to reset the lo
   disk.failWrites = true;
   world.start(0);
   await world.run(3000);
-  assert.match(world.node(0).status().trouble ?? "", /disk is full/);
+  assert.match(world.node(0).status().writeProblem ?? "", /disk is full/);
   disk.failWrites = false;
   await world.until(() => world.node(0).status().ready, "readiness");
   await world.during(world.node(0).backend.transact(put("/after")));
@@ -169,7 +169,7 @@ for (const failWrites of [false, true])
     assert.deepEqual(machineOf(world, 0).fatal, []);
     assert.equal(await countKeys(world, 0, "/a"), 30);
     disk.full = disk.failWrites = false;
-    await world.until(() => world.node(0).status().trouble === undefined, "free space", 2000);
+    await world.until(() => world.node(0).status().writeProblem === undefined, "free space", 2000);
     for (let at = 0; at < 30; at++) await world.during(world.node(0).backend.transact(put(`/b${at}`, 4000)));
     await world.run(10_000);
     const { log } = world.node(0).replica;

@@ -137,10 +137,10 @@ test("a leader with a full disk transfers leadership, or rejects writes if it is
     await world.during(world.node((full + 1) % 3).backend.transact(put(`/f${at}`, 4000)));
   }
   await world.until(() => world.leader() !== full && world.leader() >= 0, "another leader");
-  assert.match(world.node(full).status().trouble ?? "", /disk is full/);
+  assert.match(world.node(full).status().writeProblem ?? "", /disk is full/);
   machine.disk.full = false;
   await world.until(() => sameState(world), "recovery");
-  assert.equal(world.node(full).status().trouble, undefined);
+  assert.equal(world.node(full).status().writeProblem, undefined);
 
   const alone = new ManualWorld(3);
   alone.bootstrap();

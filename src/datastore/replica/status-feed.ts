@@ -33,7 +33,7 @@ export class StatusFeed {
       status.term,
       status.failuresToQuorumLoss,
       status.voterTarget,
-      status.trouble,
+      status.writeProblem,
       status.corruption,
       status.decisions.at(-1),
       status.members.map((member) => ({ ...member, lagEntries: 0, clockOffsetSeconds: 0 })),

@@ -106,7 +106,7 @@ export interface ReplicaStatus {
   /** The cluster's storage format, if the leader has reported it. */
   format?: number | undefined;
   /** Why this node currently cannot write, such as a full disk. */
-  trouble: string | undefined;
+  writeProblem: string | undefined;
   /** What is corrupt in this member's copy. It stays set until the copy is replaced. */
   corruption?: string | undefined;
   /** The names of the members that this node refuses because their release is too old. */

@@ -47,7 +47,7 @@ export async function startServer(options: ServerOptions): Promise<RunningAddon>
     endTerm = leading ? startTerm(options, planner, pending, term) : undefined;
   });
   return {
-    report: () => ({ trouble: planner.latest?.errors.join("; ") || undefined, notes: [] }),
+    report: () => ({ error: planner.latest?.errors.join("; ") || undefined, notes: [] }),
     warnings: () => certificateWarnings(certificateStateOf(planner), options.clock.nowMs()),
     metrics: () => certificateMetrics(certificateStateOf(planner)),
     async close() {

@@ -127,7 +127,9 @@ async function needsEarlyKubelet(
 ): Promise<boolean> {
   if (apiOnly || identity.state !== "ready") return false;
   const isFull = Promise.withResolvers<true>();
-  const stopWatching = replica.onStatus(({ trouble }) => trouble !== undefined && isFull.resolve(true));
+  const stopWatching = replica.onStatus(
+    ({ writeProblem }) => writeProblem !== undefined && isFull.resolve(true),
+  );
   const outcome = Promise.race([api.server.ready().then(() => false), isFull.promise]).finally(stopWatching);
   if (readNodeSettings(dataDir)["kubelet-config"] === undefined) return outcome;
   return (await withTimeout(outcome, quorumTimeoutMs)) ?? true;

@@ -100,7 +100,7 @@ export function missingCharts(charts: readonly Chart[], addons: readonly ListedA
     const installed = addons.find(({ name, enabled }) => enabled && name === chart.name);
     if (installed?.running === false)
       throw new Error(
-        `the add-on "${chart.name}" is enabled, but ${installed.trouble ? `failing: ${installed.trouble}` : "still being applied"}; ` +
+        `the add-on "${chart.name}" is enabled, but ${installed.error ? `failing: ${installed.error}` : "still being applied"}; ` +
           `follow it with "trivet status", or run "trivet disable ${chart.name}" to start over`,
       );
     return installed === undefined;

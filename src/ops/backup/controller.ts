@@ -242,13 +242,13 @@ export class BackupController {
         ...base,
         slotMs: slotMs ?? base.slotMs,
         last: result.backup,
-        trouble: result.warning,
+        error: result.warning,
       });
       return result;
     } catch (error) {
       if (this.#isClosed || sinceMs !== this.#policy.sinceMs || isHeld !== this.#policy.isHeld) throw error;
       this.#failed = { count: this.#failed.count + 1, atMs: clock.monotonicMs() };
-      this.#recordOutcome({ ...base, trouble: `the backup failed: ${errorMessage(error)}` });
+      this.#recordOutcome({ ...base, error: `the backup failed: ${errorMessage(error)}` });
       throw error;
     } finally {
       deadline.cancel();
@@ -261,12 +261,12 @@ export class BackupController {
   #recordOutcome(outcome: Omit<Outcome, "atMs">): void {
     this.#localOutcome = { ...outcome, atMs: this.#options.clock.nowMs() };
     this.#isOutcomePublished = false;
-    if (outcome.trouble === undefined) return;
+    if (outcome.error === undefined) return;
     this.#failuresTotal++;
-    this.#options.logger.warn("backup or retention failed", { error: outcome.trouble });
+    this.#options.logger.warn("backup or retention failed", { error: outcome.error });
     // As in the kubelet's node events, the node name is used as the UID.
     const target = { apiVersion: "v1", kind: "Node", name: outcome.node, uid: outcome.node };
-    this.#events.event(target, "Warning", "BackupFailed", outcome.trouble);
+    this.#events.event(target, "Warning", "BackupFailed", outcome.error);
   }
 
   /** Tells the other nodes that a long backup is running, so that they do not report it as overdue. */

@@ -1,4 +1,5 @@
 /** Watches and updates the Secret that holds the backup policy and each node's latest outcome, both encrypted. */
+import * as v from "valibot";
 import { hasReason } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import type { Schema } from "#lib/base/validate.ts";
@@ -25,6 +26,10 @@ export interface SharedStateOptions {
 const { namespace, name } = stateSecret;
 const policyEntry = "policy";
 
+/** An outcome's `error` is stored as `trouble`, because nodes of the previous release share the Secret. */
+const { error: errorSchema, ...outcomeEntries } = outcomeSchema.entries;
+const storedOutcomeSchema = v.object({ ...outcomeEntries, trouble: errorSchema });
+
 export class SharedState {
   readonly #options: SharedStateOptions;
   readonly #informer: IndexedInformer<Secret>;
@@ -50,7 +55,9 @@ export class SharedState {
 
   get outcomes(): Outcome[] {
     const entries = Object.keys(this.#secret?.data ?? {}).filter((entry) => entry !== policyEntry);
-    return entries.flatMap((entry) => this.#read(outcomeSchema, entry)?.value ?? []);
+    return entries
+      .flatMap((entry) => this.#read(storedOutcomeSchema, entry)?.value ?? [])
+      .map(({ trouble, ...outcome }) => ({ ...outcome, error: trouble }));
   }
 
   /** Updates the cache, so that it includes every write that any node acknowledged before the call. */
@@ -74,8 +81,8 @@ export class SharedState {
     }
   }
 
-  record(outcome: Outcome): Promise<void> {
-    return this.#write(`node.${outcome.node}`, outcome);
+  record({ error, ...outcome }: Outcome): Promise<void> {
+    return this.#write(`node.${outcome.node}`, { ...outcome, trouble: error });
   }
 
   close(): void {

@@ -31,7 +31,7 @@ export const outcomeSchema = v.object({
     v.object({ ...backupNameSchema.entries, sizeBytes: v.number(), isRemote: v.exactOptional(v.boolean()) }),
   ),
   /** The error message, if the backup or the removal of old backups failed. */
-  trouble: v.optional(v.string()),
+  error: v.optional(v.string()),
   /** Set while the node takes its next backup, if that includes volume data. */
   runningSinceMs: v.optional(v.number()),
 });
@@ -70,8 +70,8 @@ export function backupStatus(
     ...(policy.volumes && { volumes: true }),
     // With a bucket, only the latest outcome counts, so a new leader's success clears the old leader's failure.
     problems: (isShared ? outcomes.slice(-1) : outcomes)
-      .filter(({ sinceMs, trouble }) => sinceMs === policy.sinceMs && trouble !== undefined)
-      .map(({ node, trouble }) => `on ${node}, ${trouble}`),
+      .filter(({ sinceMs, error }) => sinceMs === policy.sinceMs && error !== undefined)
+      .map(({ node, error }) => `on ${node}, ${error}`),
   };
   const last = outcomes
     .flatMap((each) => each.last ?? [])

@@ -70,7 +70,7 @@ export function replicaWarnings(replica: ReplicaStatus): string[] {
 function replicaProblem(replica: ReplicaStatus): string | undefined {
   if (replica.corruption !== undefined && isAlone(replica))
     return `the only copy of the datastore is corrupt (${replica.corruption})`;
-  if (replica.trouble !== undefined) return replica.trouble;
+  if (replica.writeProblem !== undefined) return replica.writeProblem;
   if (replica.ready) return undefined;
   const [tooOld] = replica.tooOld ?? [];
   return tooOld === undefined ? notReadyReasons.noLeader : explainTooOld(tooOld);

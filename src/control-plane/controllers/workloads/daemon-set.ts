@@ -25,7 +25,7 @@ import type { Step, Survey } from "./daemon-set-steps.ts";
 import { createPod, deletePod } from "./pod-control.ts";
 import { revisionLabel, syncHistory } from "./revision-history.ts";
 
-/** Applies to creations and deletions separately. The events of those pods bring the next plan. */
+/** Applies to creations and deletions separately. The watch events of those pods queue the DaemonSet again. */
 const maxPodsPerPlan = 250;
 const failureBackoff = { initialMs: 1000, maxMs: 15 * 60_000 };
 

@@ -166,7 +166,10 @@ function* takeSteps({ deployment, current, old }: Rollout, steps: readonly Step[
   return { deployment, current: current && latest(current), old: old.map(latest) };
 }
 
-/** A write brings the next plan. Without one, only the deadline can change the status. */
+/**
+ * Updates the Deployment's status. The watch event of that update queues the Deployment again. If the status is unchanged,
+ * no event follows, so the Deployment is queued for its progress deadline.
+ */
 function* report(rollout: Rollout, isRolling: boolean, nowMs: number): Plan {
   const saved = yield* saveStatus(rollout, deploymentStatus(rollout, isRolling, nowMs));
   const atMs = isRolling && saved === rollout.deployment ? deadlineAtMs(saved) : undefined;

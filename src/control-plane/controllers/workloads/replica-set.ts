@@ -28,7 +28,7 @@ interface Outcome {
   failure?: unknown;
 }
 
-/** The events of the created or deleted pods bring the next plan. */
+/** The watch events of the created or deleted pods queue the ReplicaSet again. */
 const maxPodsPerPlan = 500;
 
 export const replicaSetController: Controller = replicaController(

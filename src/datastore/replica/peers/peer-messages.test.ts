@@ -6,6 +6,7 @@ import type { Message } from "#datastore/raft/types.ts";
 import { encodeFrame } from "./frames.ts";
 import { ManualWorld } from "../manual-world.test-support.ts";
 import { parseMemberId } from "../member-id.ts";
+import { encodeHealth, readHealth } from "./peer-messages.ts";
 
 const none = new Uint8Array(0);
 
@@ -122,4 +123,11 @@ test("rejects malformed Raft messages and keeps running", async () => {
       failure: [],
     }),
   );
+});
+
+test("a health report keeps the previous release's field names", () => {
+  const sent = { unreachable: [], timeMs: 1, state: { index: 1, checksum: 0 }, trouble: "the disk is full" };
+  const health = readHealth(JSON.stringify(sent));
+  assert.equal(health.writeProblem, "the disk is full");
+  assert.deepEqual(JSON.parse(encodeHealth(health)), sent);
 });

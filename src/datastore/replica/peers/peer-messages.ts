@@ -115,7 +115,7 @@ export type LeaderReport = v.InferOutput<typeof reportSchema>;
 const memberHealthSchema = v.object({
   /** The members that the sender has no connection to. */
   unreachable: v.array(count),
-  /** Why the sender cannot write. */
+  /** Why the sender cannot write. It is `writeProblem` everywhere else; the previous release reads this name. */
   trouble: v.optional(text),
   /** The sender's wall clock. */
   timeMs: integer,
@@ -124,7 +124,9 @@ const memberHealthSchema = v.object({
   /** Whether the sender has found corruption in its copy. */
   isCorrupt: optionalFlag,
 });
-export type MemberHealth = v.InferOutput<typeof memberHealthSchema>;
+export type MemberHealth = Omit<v.InferOutput<typeof memberHealthSchema>, "trouble"> & {
+  writeProblem: string | undefined;
+};
 
 /** A member's term, the last entry of its log, and its configuration. See `damage/tail-guard.ts`. */
 const logEndSchema = v.object({
@@ -195,7 +197,6 @@ const leaseCallSchema = v.variant("call", [
 
 export const readReport = reader(reportSchema, "leader report");
 export const readLogEnd = reader(logEndSchema, "log end");
-export const readHealth = reader(memberHealthSchema, "health report");
 export const readProbeResponse = reader(v.object({ flushMs: count }), "probe response");
 export const readLeaseCall = reader<LeaseCall>(leaseCallSchema, "lease call");
 export const readBackupRequest = reader(backupRequestSchema, "backup request");
@@ -219,6 +220,15 @@ export function readHello(body: Uint8Array): Omit<Hello, "version"> & { version:
 /** Only decodes. The caller checks the value. */
 export function decodePeerJson(json: string, source: string): unknown {
   return readPeerJson(v.unknown(), json, source);
+}
+
+export function readHealth(json: string): MemberHealth {
+  const { trouble, ...health } = readPeerJson(memberHealthSchema, json, "health report");
+  return { ...health, writeProblem: trouble };
+}
+
+export function encodeHealth({ writeProblem, ...health }: MemberHealth): string {
+  return JSON.stringify({ ...health, trouble: writeProblem });
 }
 
 function reader<T>(schema: Schema<T>, source: string): (json: string | Uint8Array) => T {

@@ -91,7 +91,7 @@ export class ClusterView {
   }
 
   status(): ReplicaStatus {
-    const { store, log, writeProblem: trouble } = this.#replica;
+    const { store, log, writeProblem } = this.#replica;
     const { term, commitIndex, leader: raftLeader } = this.#replica.raftStatus;
     const report = this.#replica.leadership.leading ? this.ownReport() : this.#freshReport();
     const cluster = this.cluster();
@@ -99,7 +99,7 @@ export class ClusterView {
     const failures = Math.min(report?.failuresToQuorumLoss ?? -1, isOutdated ? 0 : Infinity);
     const leader = raftLeader === 0 ? report?.leader : formatMemberId(raftLeader);
     return {
-      ready: leader !== undefined && report !== undefined && trouble === undefined,
+      ready: leader !== undefined && report !== undefined && writeProblem === undefined,
       clusterId: cluster.clusterId,
       memberId: formatMemberId(this.#replica.id),
       leaderId: leader,
@@ -129,7 +129,7 @@ export class ClusterView {
       voterTarget: this.voterTarget(cluster),
       decisions: cluster.decisions,
       format: report?.format,
-      trouble,
+      writeProblem,
     };
   }
 

@@ -29,7 +29,7 @@ import { planRemoval, planRoles, toConfChange } from "./roles.ts";
 import type { JoinGrant, MemberRecord, ReplicaRole, RoleTargets } from "../types.ts";
 import type { MemberHealth, NewMember, MemberUpdate } from "../peers/peer-messages.ts";
 import type { RoleMember, RoleView } from "./role-view.ts";
-import { readHealth, readReport } from "../peers/peer-messages.ts";
+import { encodeHealth, readHealth, readReport } from "../peers/peer-messages.ts";
 
 const reportIntervalMs = 500;
 /** Raft aborts a leadership transfer after an election timeout. */
@@ -106,7 +106,7 @@ export class MembershipController {
     this.#view.setReport(report);
     const untilMs = offerExpiryMs.get(this.#replica.id);
     const text = untilMs === undefined ? "" : (untilMs - now).toFixed(0);
-    reply(encodeFrame({ type: "alive", text, health: JSON.stringify(this.#health(report.cluster)) }));
+    reply(encodeFrame({ type: "alive", text, health: encodeHealth(this.#health(report.cluster)) }));
     this.#replica.ports.transport.setPeers(
       report.cluster.members
         .map(({ id, address, name }) => ({ id: parseMemberId(id), address, name }))
@@ -291,14 +291,20 @@ export class MembershipController {
   }
 
   #health({ members }: ClusterState): MemberHealth {
-    const { id: own, ports, store, writeProblem: trouble } = this.#replica;
+    const { id: own, ports, store, writeProblem } = this.#replica;
     const unreachable = members
       .map(({ id }) => parseMemberId(id))
       .filter((id) => id !== own && !ports.transport.isConnected(id));
     const { index } = store.position;
     const state = { index, checksum: store.stateChecksumAt(index) ?? 0 };
     const timeMs = Math.round(ports.clock.nowMs());
-    return { unreachable, trouble, timeMs, state, ...(this.#options.isCorrupt() && { isCorrupt: true }) };
+    return {
+      unreachable,
+      writeProblem,
+      timeMs,
+      state,
+      ...(this.#options.isCorrupt() && { isCorrupt: true }),
+    };
   }
 
   /** Whether the cluster would commit writes with the voters that these changes leave. */

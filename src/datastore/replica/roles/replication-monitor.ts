@@ -132,7 +132,7 @@ export class ReplicationMonitor {
     const isSelf = id === this.#replica.id;
     if (!isSelf && nowMs - (this.#replica.respondedMs.get(id) ?? -Infinity) >= offlineMs)
       return "it does not respond to the leader; check its address and the firewall in both directions";
-    const writeProblem = isSelf ? this.#replica.writeProblem : this.#health.get(id)?.trouble;
+    const writeProblem = isSelf ? this.#replica.writeProblem : this.#health.get(id)?.writeProblem;
     const allowedLagMs = maxLagMs + 2 * this.#replica.latency.replicationMs(id);
     if (writeProblem !== undefined || nowMs - currentAsOfMs < allowedLagMs) return writeProblem;
     return "it has not stored the latest writes; if it does not catch up, check its disk and its log";
