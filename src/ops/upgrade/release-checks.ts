@@ -5,6 +5,7 @@
 import { ownCapability } from "#lib/base/capability.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { capabilityOfRelease } from "#lib/base/old-releases.ts";
+import { replacesEtcdAuthority } from "#cluster/pki/etcd-authority-migration.ts";
 import { releaseOfServer } from "#kube/client/server-release.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { isMirrorPod } from "#kube/kinds/core/pod-references.ts";
@@ -22,7 +23,12 @@ export async function checkRelease(dataDir: string, isCluster: boolean): Promise
   if (!isChecked || !hasOldDefaults(runningVersion(dataDir))) return { risks: [], notes: [] };
   const check = identity.role === "worker" ? checkControlPlane : checkCluster;
   try {
-    return await withNodeApiClient(dataDir, identity, ({ client }) => check(client));
+    const findings = await withNodeApiClient(dataDir, identity, ({ client }) => check(client));
+    if (identity.settings.etcdApiPort !== undefined && replacesEtcdAuthority(dataDir))
+      findings.risks.push(
+        `the etcd API will get a new CA, because witnesses can read the key of its current CA: upgrade with --force, and copy the files in ${dataDir}/etcd to its clients again`,
+      );
+    return findings;
   } catch (error) {
     return { risks: [`failed to check the effect of the upgrade: ${errorMessage(error)}`], notes: [] };
   }
