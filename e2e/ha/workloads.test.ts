@@ -1,6 +1,6 @@
 /**
  * Tests update, rollback and node loss for every kind of workload on real nodes, and that a deposed leader's late
- * writes are rejected.
+ * writes are rejected. The tests of a worker use the lab first.
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
@@ -11,10 +11,11 @@ import { createClient } from "#kube/client/client.ts";
 import { httpsTransport } from "#kube/client/https-transport.ts";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import type { ResourceName } from "#kube/client/types.ts";
-import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { hasKubectl, skipUnlessRoot } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
 import { checkPodStreams } from "./sessions.ts";
 import { checkUsers } from "./users.ts";
+import { workerTests } from "./worker.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const configMaps: ResourceName = { group: "", version: "v1", plural: "configmaps" };
@@ -47,33 +48,33 @@ const selector = (app: string): object => ({ matchLabels: { app } });
 const forever = { command: ["sleep", "1000"] };
 const perNode = { topologyKey: "kubernetes.io/hostname", whenUnsatisfiable: "ScheduleAnyway", maxSkew: 1 };
 
-describe("workloads on three nodes", { skip }, () => {
-  let lab: TestLab;
+let lab: TestLab;
 
+describe("three control-plane nodes", { skip }, () => {
   before(async () => {
-    lab = await TestLab.up(3);
-    await lab.api.waitForAll(resources.nodes, "Ready");
+    lab = await TestLab.up(3, 1);
   });
-  after(async () => {
-    await TestLab.down();
-  });
+  after(() => TestLab.down());
 
-  async function field(kind: string, name: string, path: string): Promise<string> {
-    return lab.kubectl.ok(["get", kind, name, "-o", `jsonpath={${path}}`]);
-  }
+  describe("a worker", () => workerTests(() => lab));
+  describe("workloads", workloadTests);
+});
 
-  /** The values of REVISION in the containers of the pods that are not being deleted. */
+function withoutTerminating(pods: resources.Pod[]): resources.Pod[] {
+  return pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+}
+
+/** Returns the values of REVISION in the order of the pods' names. */
+function revisionsOf(pods: resources.Pod[]): string {
+  return withoutTerminating(pods)
+    .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name))
+    .map(({ spec }) => spec.containers[0]?.env?.[0]?.value)
+    .join("");
+}
+
+function workloadTests(): void {
   async function revisions(app: string): Promise<string> {
-    const { items } = await lab.kubectl.json<{
-      items: {
-        metadata: { deletionTimestamp?: string };
-        spec: { containers: { env: { value: string }[] }[] };
-      }[];
-    }>(["get", "pods", "-l", `app=${app}`]);
-    return items
-      .filter((each) => each.metadata.deletionTimestamp === undefined)
-      .map((each) => each.spec.containers[0]?.env[0]?.value)
-      .join("");
+    return revisionsOf(await lab.api.list(resources.pods, { labelSelector: `app=${app}` }));
   }
 
   async function setRevision(kind: string, name: string, value: string): Promise<void> {
@@ -100,13 +101,16 @@ describe("workloads on three nodes", { skip }, () => {
         template: template("classic"),
       }),
     );
-    await lab.api.waitForCondition(resources.jobs, "indexed", "Failed");
-    assert.equal(await field("job", "indexed", ".status.completedIndexes"), "0,2");
-    assert.equal(await field("job", "indexed", ".status.failedIndexes"), "1");
-    await waitFor("two replicas", async () => {
-      return (await field("rc", "classic", ".status.readyReplicas")) === "2";
-    });
-    await lab.kubectl.ok(["delete", "rc", "classic", "--wait=false"]);
+    const { status } = await lab.api.waitForCondition(resources.jobs, "indexed", "Failed");
+    assert.equal(status?.completedIndexes, "0,2");
+    assert.equal(status?.failedIndexes, "1");
+    await lab.api.waitFor(
+      resources.replicationControllers,
+      "classic",
+      "two replicas",
+      (each) => each.status?.readyReplicas === 2,
+    );
+    await lab.api.delete(resources.replicationControllers, "classic", { wait: false });
   });
 
   test("streaming connections to a pod", (t) => checkPodStreams(t, lab.kubeconfig));
@@ -131,26 +135,20 @@ describe("workloads on three nodes", { skip }, () => {
       );
     }
     // As upstream, the condition ReplicaFailure keeps its first cause, which can be the missing default ServiceAccount.
-    await waitFor("each Deployment to exceed its quota", async () => {
-      const events = await lab.kubectl.ok(["get", "events", "-A", "--field-selector=reason=FailedCreate"]);
-      assert.deepEqual([...new Set(events.match(/^\S+(?=.*exceeded quota)/gm))], names, events);
-      return true;
+    const failures = { namespace: "*", fieldSelector: "reason=FailedCreate" };
+    await lab.api.waitForList(resources.events, failures, "each Deployment to exceed its quota", (events) => {
+      const exceeded = events.filter(({ message }) => message?.includes("exceeded quota"));
+      return (
+        [...new Set(exceeded.map(({ metadata }) => metadata.namespace))].toSorted().join() === names.join()
+      );
     });
     await lab.api.waitForCondition(resources.deployments, `${names[0]!}/many`, "ReplicaFailure");
-    const where = await lab.kubectl.ok([
-      "get",
-      "pods",
-      "-A",
-      "-l",
-      "app=many",
-      "-o",
-      "jsonpath={.items[*].metadata.namespace}",
-    ]);
+    const created = await lab.api.list(resources.pods, { namespace: "*", labelSelector: "app=many" });
     assert.deepEqual(
-      where.split(" "),
+      created.map(({ metadata }) => metadata.namespace),
       names.flatMap((each) => [each, each]),
     );
-    await lab.kubectl.ok(["delete", "namespaces", "--wait=false", ...names]);
+    for (const name of names) await lab.api.delete(resources.namespaces, name, { wait: false });
   });
 
   test("a StatefulSet is updated and rolled back in order, with a partition in between", async () => {
@@ -160,10 +158,15 @@ describe("workloads on three nodes", { skip }, () => {
     const partition = (at: number): object => ({
       spec: { updateStrategy: { rollingUpdate: { partition: at } } },
     });
-    await lab.kubectl.ok(["patch", "statefulset", "db", "-p", JSON.stringify(partition(1))]);
+    await lab.api.patch(resources.statefulSets, "db", partition(1));
     await setRevision("statefulset", "db", "2");
-    await waitFor("the upper half is new", async () => (await revisions("db")) === "12");
-    await lab.kubectl.ok(["patch", "statefulset", "db", "-p", JSON.stringify(partition(0))]);
+    await lab.api.waitForList(
+      resources.pods,
+      { labelSelector: "app=db" },
+      "the upper half to be new",
+      (pods) => revisionsOf(pods) === "12",
+    );
+    await lab.api.patch(resources.statefulSets, "db", partition(0));
     await lab.api.waitForRollout(resources.statefulSets, "db");
     assert.equal(await revisions("db"), "22");
     await lab.kubectl.ok(["rollout", "undo", "statefulset/db"]);
@@ -197,36 +200,28 @@ describe("workloads on three nodes", { skip }, () => {
     );
     await lab.api.waitForRollout(resources.deployments, "web");
     await lab.api.waitForAll(resources.pods, "Ready", { labelSelector: "app=long" });
-    const [first] = JSON.parse(
-      `[${(await lab.kubectl.ok(["get", "pods", "-l", "app=long", "-o", 'jsonpath={"\\""}{.items[0].spec.nodeName}{"\\""}'])).trim()}]`,
-    ) as [string];
+    const first = (await lab.api.list(resources.pods, { labelSelector: "app=long" }))[0]!.spec.nodeName!;
     const leader = await lab.leader();
     // Kill the node that has the Job's pod, unless it is the leader. In that case only the other workloads are
     // affected.
     const lost = first === leader ? lab.nodes.find(({ name }) => name !== leader)!.name : first;
     lab.useApiServer(leader);
     await lab.do("kill", lost);
-    await waitFor("all replicas on the other nodes", async () => {
-      const { items } = await lab.kubectl.json<{
-        items: {
-          metadata: { deletionTimestamp?: string };
-          spec: { nodeName?: string };
-          status: { phase: string };
-        }[];
-      }>(["get", "pods", "-l", "app in (web,long)"]);
-      const alive = items.filter((each) => each.metadata.deletionTimestamp === undefined);
+    const moving = { labelSelector: "app in (web,long)" };
+    await lab.api.waitForList(resources.pods, moving, "all replicas on the other nodes", (pods) => {
+      const alive = withoutTerminating(pods);
       return (
         alive.length === 4 &&
         alive.every(({ spec, status }) => spec.nodeName !== lost && status.phase === "Running")
       );
     });
-    const orphan = (await lab.kubectl.ok(["get", "pods", "-l", "app=db", "-o", "wide", "--no-headers"]))
-      .split("\n")
-      .find((line) => line.includes(` ${lost} `))
-      ?.split(" ")[0];
+    const [orphan] = await lab.api.list(resources.pods, {
+      labelSelector: "app=db",
+      fieldSelector: `spec.nodeName=${lost}`,
+    });
     if (orphan !== undefined) {
-      assert.notEqual(await field("pod", orphan, ".metadata.deletionTimestamp"), "");
-      await lab.kubectl.ok(["delete", "pod", orphan, "--force", "--grace-period=0"]);
+      assert.ok(orphan.metadata.deletionTimestamp);
+      await lab.api.delete(resources.pods, orphan.metadata.name, { gracePeriodSeconds: 0 });
       await lab.api.waitForRollout(resources.statefulSets, "db");
     }
     await lab.do("start", lost);
@@ -267,12 +262,16 @@ describe("workloads on three nodes", { skip }, () => {
       await lab.kubectl.ok(["create", "configmap", "new-term"]);
       await lab.do("resume", former);
       assert.match(await late, /fenced/);
-      assert.notEqual((await lab.kubectl.run(["get", "configmap", "too-late"])).code, 0);
-      const holder = await waitFor("the new leader's lease", async () => {
-        const lease = ["get", "lease", "-n", "kube-system", "kube-scheduler"];
-        const text = await lab.kubectl.ok([...lease, "-o", "jsonpath={.spec.holderIdentity}"]);
-        return text.startsWith(`${former}_`) ? undefined : text;
-      });
+      assert.equal(await lab.api.find(resources.configMaps, "too-late"), undefined);
+      const holder = await lab.api.waitFor(
+        resources.leases,
+        "kube-system/kube-scheduler",
+        "a new holder",
+        ({ spec }) => {
+          const identity = spec?.holderIdentity ?? "";
+          return !identity.startsWith(`${former}_`) && identity;
+        },
+      );
       assert.match(holder, /^n[123]_\d+$/);
     } finally {
       await connection.close();
@@ -280,9 +279,12 @@ describe("workloads on three nodes", { skip }, () => {
   });
 
   test("the CronJob has completed a Job", async () => {
-    await waitFor("a finished Job of the CronJob", async () => {
-      return (await field("cronjob", "tick", ".status.lastSuccessfulTime")) !== "";
-    });
+    await lab.api.waitFor(
+      resources.cronJobs,
+      "tick",
+      "a finished Job",
+      ({ status }) => status?.lastSuccessfulTime,
+    );
     await lab.api.delete(resources.cronJobs, "tick");
   });
-});
+}

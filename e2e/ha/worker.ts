@@ -1,15 +1,14 @@
 /** Tests a worker node. It has no datastore or API server, so it must fail over between control-plane nodes. */
 import { readFileSync } from "node:fs";
-import { after, before, describe, test } from "node:test";
+import { after, before, test } from "node:test";
 import assert from "node:assert/strict";
-import { nodes, services } from "#kube/kinds/resources.ts";
+import { nodes, pods, services } from "#kube/kinds/resources.ts";
 import type { Node } from "#kube/kinds/types/core-v1.d.ts";
-import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
-import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
-import { TestLab } from "../harness/lab.ts";
+import { hasCondition } from "../harness/api.ts";
+import { waitFor } from "../harness/harness.ts";
+import type { TestLab } from "../harness/lab.ts";
 
-const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
 const worker = "n4";
 
 function pod(name: string): unknown {
@@ -24,10 +23,11 @@ function pod(name: string): unknown {
   };
 }
 
-describe("a worker", { skip }, () => {
+/** Needs three control-plane nodes and a worker. Leaves a lab of the three, all Ready, without workloads. */
+export function workerTests(getLab: () => TestLab): void {
   let lab: TestLab;
   before(async () => {
-    lab = await TestLab.up(3, 1);
+    lab = getLab();
     await lab.api.waitForCondition(nodes, worker, "Ready");
     const service = {
       apiVersion: "v1",
@@ -39,7 +39,23 @@ describe("a worker", { skip }, () => {
     await lab.api.waitForReadyPod("first");
   });
   after(async () => {
-    await TestLab.down();
+    await lab.do("kill", worker);
+    lab.nodes = lab.nodes.filter(({ name }) => name !== worker);
+    await lab.do("start", "n1");
+    await lab.api.delete(services, "web");
+    await lab.kubectl.ok(["delete", "pods", "--all", "--force", "--ignore-not-found"]);
+    await lab.api.waitForList(
+      nodes,
+      {},
+      "three Ready nodes without taints",
+      (all) =>
+        all.length === 3 &&
+        all.every((each) => hasCondition(each, "Ready") && (each.spec.taints ?? []).length === 0),
+    );
+    const { code, stderr } = await lab.exec("n1", "status", "--wait-ready");
+    assert.equal(code, 0, stderr);
+    await waitFor("high availability", async () => (await lab.status("n1")).highAvailability.enabled);
+    lab.useApiServer("n1");
   });
 
   test("runs pods that reach Services and the cluster's DNS", async () => {
@@ -62,9 +78,11 @@ describe("a worker", { skip }, () => {
     await waitFor("all nodes to report it", async () => report.test((await lab.exec("n1", "status")).stdout));
     assert.match(await lab.kubectl.ok(["exec", "first", "--", "echo", "reached"]), /reached/);
     await lab.api.delete(services, "external");
-    await waitFor(
+    await lab.api.waitForList(
+      nodes,
+      {},
       "the conditions to be removed",
-      async () => !/ServiceProblem/.test(await lab.kubectl.ok(["get", "nodes", "-o", "json"])),
+      (all) => !/ServiceProblem/.test(JSON.stringify(all)),
     );
   });
 
@@ -86,7 +104,7 @@ describe("a worker", { skip }, () => {
     t.diagnostic(`a new pod runs on the worker ${Date.now() - killedAtMs} ms after the kill`);
     // Once n1 is declared dead, a worker that had been silent for as long would be too.
     await lab.api.waitForCondition(nodes, "n1", "Ready", "Unknown");
-    await lab.kubectl.ok(["label", "node", worker, "end-of-history=true"]);
+    await lab.api.patch(nodes, worker, { metadata: { labels: { "end-of-history": "true" } } });
     const watch = `watch=1&timeoutSeconds=3&fieldSelector=metadata.name=${worker}&resourceVersion=${resourceVersion}`;
     const events = (await lab.api.text(`/api/v1/nodes?${watch}`)).trim().split("\n");
     const history = events.map((line) => (JSON.parse(line) as { object: Node }).object);
@@ -108,7 +126,7 @@ describe("a worker", { skip }, () => {
       ).trim();
     const statuses = () => Promise.all(["16443/api/v1/nodes", "10250/images/blobs/none"].map(statusOf));
     assert.deepEqual(await statuses(), ["200", "404"]);
-    const podIP = await lab.kubectl.ok(["get", "pod", "first", "-o", "jsonpath={.status.podIP}"]);
+    const podIP = (await lab.api.get(pods, "first")).status.podIP!;
     const isServing = async () => /first/.test(await shell(`curl -s -m 2 http://${podIP}:8080/ || :`));
     assert.ok(await isServing());
 
@@ -123,6 +141,6 @@ describe("a worker", { skip }, () => {
     const status = await lab.exec(worker, "status");
     assert.match(status.stdout, /is revoked, because the node was removed/);
     assert.equal(status.code, 1);
-    assert.equal(await lab.kubectl.ok(["get", "node", worker, "--ignore-not-found"]), "");
+    assert.equal(await lab.api.find(nodes, worker), undefined);
   });
-});
+}
