@@ -8,9 +8,10 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { configMaps } from "#kube/kinds/resources.ts";
+import { configMaps, nodes, serviceAccounts } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { hasCondition } from "../harness/api.ts";
 import { hasKubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab, ownDisks } from "../harness/lab.ts";
 
@@ -98,10 +99,10 @@ describe("nodes with an external etcd", { skip }, () => {
       external,
       failuresToQuorumLoss,
       enabled,
-      members: nodes,
+      members: nodeMembers,
     } = (await lab.status("n1")).highAvailability;
     assert.deepEqual(
-      [external?.members, external?.alive, external?.led, failuresToQuorumLoss, enabled, nodes.length],
+      [external?.members, external?.alive, external?.led, failuresToQuorumLoss, enabled, nodeMembers.length],
       [3, 3, true, 1, true, 2],
     );
     const { stdout } = await lab.exec("n2", "status");
@@ -117,7 +118,7 @@ describe("nodes with an external etcd", { skip }, () => {
     await lab.api.delete(configMaps, "colours");
     const { code, stderr } = await lab.exec("n2", "undelete", "cm/colours", "--yes");
     assert.equal(code, 0, stderr);
-    assert.equal(await lab.kubectl.ok(["get", "cm/colours", "-o", "jsonpath={.data.sky}"]), "blue");
+    assert.equal((await lab.api.get(configMaps, "colours")).data?.["sky"], "blue");
   });
 
   test("when the leading node dies, the other node runs the controllers and serves clients", async () => {
@@ -127,16 +128,13 @@ describe("nodes with an external etcd", { skip }, () => {
     await lab.do("kill", leader, "--power");
     await waitFor("another leader", async () => ((await lab.leader([leader])) === other ? true : undefined));
     await lab.kubectl.ok(["create", "namespace", "after"]);
-    await waitFor("the controllers' work", async () =>
-      (await lab.kubectl.ok(["get", "serviceaccounts", "-n", "after"])).includes("default")
-        ? true
-        : undefined,
-    );
+    await lab.api.waitFor(serviceAccounts, "after/default", "the controllers' work", () => true);
     await lab.do("start", leader);
-    await waitFor("both nodes", async () =>
-      (await lab.kubectl.ok(["get", "nodes", "--no-headers"])).match(/ Ready /g)?.length === 2
-        ? true
-        : undefined,
+    await lab.api.waitForList(
+      nodes,
+      {},
+      "both nodes",
+      (all) => all.filter((each) => hasCondition(each, "Ready")).length === 2,
     );
   });
 

@@ -5,7 +5,8 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { nodes, statefulSets } from "#kube/kinds/resources.ts";
+import { nodes, pods, statefulSets } from "#kube/kinds/resources.ts";
+import type { Node } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { processesOf } from "#lab/cgroups.ts";
@@ -15,6 +16,10 @@ import { hasKubectl, skipUnlessRoot, skipUnlessSlow, waitFor } from "../harness/
 import { TestLab } from "../harness/lab.ts";
 
 const skip = skipUnlessRoot || (hasKubectl ? false : needs.debianPackages);
+
+function isOutOfService({ spec }: Node): boolean {
+  return (spec.taints ?? []).some(({ key }) => key === "node.kubernetes.io/out-of-service");
+}
 
 /** The container's process is named after the StatefulSet, and ignores SIGTERM. */
 function statefulSet(name: string, nodeSelector = {}): unknown {
@@ -38,7 +43,6 @@ test(
     const { id, dir } = await openLab();
     const hostsOf = (name: string) =>
       ["n1", "n2"].filter((host) => processesOf(id, host).some((pid) => programName(pid) === name)).join();
-    const taints = () => lab.kubectl.ok(["get", "node", "n2", "-o", "jsonpath={.spec.taints[*].key}"]);
     await lab.kubectl.ok(["cordon", "n1"]);
     await lab.api.apply(statefulSet("db"), statefulSet("pinned", { "kubernetes.io/hostname": "n2" }));
     await waitFor("both pods", () => hostsOf("db") === "n2" && hostsOf("pinned") === "n2");
@@ -54,12 +58,12 @@ test(
     t.after(() => clearInterval(sampler));
     await lab.do("partition", "n2");
     await waitFor("the pod on the other node", () => locations.at(-1)?.includes("n1"));
-    assert.match(await taints(), /node\.kubernetes\.io\/out-of-service/);
+    assert.ok(isOutOfService(await lab.api.get(nodes, "n2")));
     assert.equal(hostsOf("pinned"), "n2");
-    assert.equal(await lab.kubectl.ok(["get", "pod", "pinned-0", "-o", "jsonpath={.spec.nodeName}"]), "n2");
+    assert.equal((await lab.api.get(pods, "pinned-0")).spec.nodeName, "n2");
 
     await lab.do("heal", "n2");
-    await waitFor("the node back in service", async () => !(await taints()).includes("out-of-service"));
+    await lab.api.waitFor(nodes, "n2", "its return to service", (node) => !isOutOfService(node));
     assert.deepEqual(locations, ["n2", "", "n1"]);
     assert.equal(readFileSync(`${dir}/watchdog.log`, "utf8"), "", "no machine was reset");
   },

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { copyFileSync, readFileSync, statSync, truncateSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
-import { configMaps } from "#kube/kinds/resources.ts";
+import { configMaps, endpoints, nodes } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { hasKubectl, Kubectl, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { TestLab } from "../harness/lab.ts";
@@ -85,14 +85,8 @@ describe("recovery", { skip }, () => {
       (await voters(lab, "n1")) === 3 && (await online(lab, "n1")) === 3 ? true : undefined,
     );
     lab.useApiServer("n3");
-    await waitFor("n3 to serve the recovered state", async () => {
-      const { code } = await lab.kubectl.run(["get", "configmap", "alone"]);
-      return code === 0 ? true : undefined;
-    });
-    const nodes = JSON.parse(await lab.kubectl.ok(["get", "nodes", "-o", "json"])).items as {
-      status: { conditions: { type: string; status: string }[] };
-    }[];
-    assert.equal(nodes.length, 3, "the returning nodes keep their Node objects");
+    await lab.api.waitFor(configMaps, "alone", "n3 to serve the recovered state", () => true);
+    assert.equal((await lab.api.list(nodes)).length, 3, "the returning nodes keep their Node objects");
   });
 
   test("all nodes change their addresses at the same time and reconnect", async () => {
@@ -126,21 +120,15 @@ describe("recovery", { skip }, () => {
     });
     // Both the serving certificate and the Node objects have the new address.
     lab.useApiServer("n2");
-    await waitFor("the nodes' addresses", async () => {
-      const { items } = await lab.kubectl.json<{ items: NodeObject[] }>(["get", "nodes"]);
-      return items.every(({ metadata, status }) =>
-        status.addresses.some(
+    await lab.api.waitForList(nodes, {}, "the nodes' addresses", (all) =>
+      all.every(({ metadata, status }) =>
+        status.addresses?.some(
           ({ type, address }) => type === "InternalIP" && address === moved.get(metadata.name),
         ),
-      );
-    });
-    await waitFor("the endpoints of the API", async () => {
-      const { subsets = [] } = await lab.kubectl.json<{ subsets?: { addresses: { ip: string }[] }[] }>([
-        "get",
-        "endpoints",
-        "kubernetes",
-      ]);
-      const found = subsets.flatMap(({ addresses }) => addresses.map(({ ip }) => ip));
+      ),
+    );
+    await lab.api.waitFor(endpoints, "kubernetes", "the new addresses", ({ subsets = [] }) => {
+      const found = subsets.flatMap(({ addresses = [] }) => addresses.map(({ ip }) => ip));
       return found.toSorted().join() === [...moved.values()].toSorted().join();
     });
   });
@@ -200,11 +188,6 @@ describe("recovery", { skip }, () => {
     assert.equal((await lab.exec("n3", "stop")).code, 0);
   });
 });
-
-interface NodeObject {
-  metadata: { name: string };
-  status: { addresses: { type: string; address: string }[] };
-}
 
 async function voters(lab: TestLab, node: string): Promise<number> {
   const { members } = (await lab.status(node)).highAvailability;

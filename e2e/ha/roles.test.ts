@@ -129,18 +129,7 @@ describe("roles", { skip }, () => {
       new RegExp(standby),
       "status explains the change",
     );
-    const event = await waitFor("an Event", async () => {
-      const found = await lab.kubectl.ok([
-        "get",
-        "events",
-        "--field-selector",
-        "reason=VoterReplaced",
-        "-o",
-        "name",
-      ]);
-      return found.includes("event/") && found;
-    });
-    assert.match(event, new RegExp(victim));
+    await lab.api.waitForEvent(new RegExp(` VoterReplaced node/${victim} `));
     await lab.do("start", victim);
     await waitFor("the victim is a standby", async () => (await roles(lab, leader))[victim] === "standby");
     await writer.stopAndVerify({ kubeconfig: lab.kubeconfig, endpoint: lab.endpoints([victim])[0] ?? "" });

@@ -68,10 +68,10 @@ export class Api {
   }
 
   /** Gets any path, like `kubectl get --raw`. */
-  text(url: string): Promise<string> {
+  text(url: string, timeoutMs = waitTimeoutMs): Promise<string> {
     const [path = "", query = ""] = url.split("?");
     return this.withClient(async (_, send) => {
-      const signal = AbortSignal.timeout(waitTimeoutMs);
+      const signal = AbortSignal.timeout(timeoutMs);
       const { status, body } = await send({
         method: "GET",
         path,
@@ -86,8 +86,8 @@ export class Api {
     });
   }
 
-  logs(pod: string, query = ""): Promise<string> {
-    return this.text(`${resourcePath(pods, ...splitKey(pods, pod), "log")}?${query}`);
+  logs(pod: string, query = "", timeoutMs = waitTimeoutMs): Promise<string> {
+    return this.text(`${resourcePath(pods, ...splitKey(pods, pod), "log")}?${query}`, timeoutMs);
   }
 
   /** Applies the objects one after the other, like `kubectl apply --server-side --force-conflicts`. */
@@ -232,6 +232,18 @@ export class Api {
         counts.every((count) => (count ?? 0) === desired)
       );
     });
+  }
+
+  /** Waits for an event whose line "TYPE REASON kind/NAME MESSAGE" matches, and returns that line. */
+  waitForEvent(pattern: RegExp, selection: Selection = {}): Promise<string> {
+    return this.waitForList(events, selection, `an event that matches ${pattern}`, (found) =>
+      found
+        .map(
+          ({ type, reason, involvedObject: { kind = "", name }, message }) =>
+            `${type} ${reason} ${kind.toLowerCase()}/${name} ${message}`,
+        )
+        .find((line) => pattern.test(line)),
+    );
   }
 
   /** Returns the latest warning events, for the message of a failure. */

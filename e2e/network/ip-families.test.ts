@@ -8,7 +8,6 @@ import { joinHostPort, stripBrackets, unmapIpv4 } from "#lib/base/host-port.ts";
 import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { type IpFamily, familyOf } from "#kube/kinds/ip-families.ts";
-import type { EndpointSlice, Node } from "#network/state/objects.ts";
 import { openLab } from "#lab/lab.ts";
 import { run, skipUnlessSlow, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 import { assertAllConnect, clientsOn } from "./addresses/connections.ts";
@@ -48,11 +47,11 @@ for (const { families, nodes, workers, skip } of clusters)
       await lab.api.waitForAll(resources.pods, "Ready");
       [web, client] = await Promise.all([podIPsOf("web"), podIPsOf("client")]);
       clusterIPs = (await lab.api.get(resources.services, "web")).spec!.clusterIPs!;
-      const { items } = await lab.kubectl.json<{ items: Node[] }>(["get", "nodes"]);
+      const items = await lab.api.list(resources.nodes);
       hostIPs = Object.fromEntries(
         items.map(({ metadata, status }) => [
           metadata.name,
-          status!.addresses!.filter(({ type }) => type === "InternalIP").map(({ address }) => address),
+          status.addresses!.filter(({ type }) => type === "InternalIP").map(({ address }) => address),
         ]),
       );
     });
@@ -64,12 +63,9 @@ for (const { families, nodes, workers, skip } of clusters)
         assert.deepEqual(addresses.map(familyOf), families);
       assert.equal(await inPod("web", "echo $POD_IPS $HOST_IPS"), `${web.join()} ${hostIPs["n2"]!.join()}`);
       await waitFor("a slice of each family", async () => {
-        const selector = "--selector=kubernetes.io/service-name=web";
-        const { items } = await lab.kubectl.json<{ items: EndpointSlice[] }>([
-          "get",
-          "endpointslices",
-          selector,
-        ]);
+        const items = await lab.api.list(resources.endpointSlices, {
+          labelSelector: "kubernetes.io/service-name=web",
+        });
         const addresses = items.flatMap(
           ({ endpoints }) => endpoints?.flatMap((each) => each.addresses) ?? [],
         );
@@ -222,8 +218,8 @@ for (const { families, nodes, workers, skip } of clusters)
       await lab.api.apply(...pods.map((each) => ({ ...each, spec: { ...each.spec, initContainers } })));
       await lab.api.waitForReadyPod("isolated");
       await lab.api.waitForReadyPod("free");
-      assert.match(await lab.kubectl.ok(["logs", "free", "-c", "init"]), /reached/);
-      assert.doesNotMatch(await lab.kubectl.ok(["logs", "isolated", "-c", "init"]), /reached/);
+      assert.match(await lab.api.logs("free", "container=init"), /reached/);
+      assert.doesNotMatch(await lab.api.logs("isolated", "container=init"), /reached/);
       await lab.kubectl.ok(["delete", "pod/isolated", "pod/free", "networkpolicy/isolated", "--now"]);
     });
 

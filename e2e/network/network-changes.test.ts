@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { after, before, describe, test } from "node:test";
-import { nodes } from "#kube/kinds/resources.ts";
+import { endpointSlices, nodes, pods } from "#kube/kinds/resources.ts";
+import type { EndpointSlice } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 
 import { demoImage } from "#ops/setup/demo.ts";
@@ -24,20 +25,19 @@ describe("the network of running pods", { skip }, () => {
   after(() => TestLab.down());
 
   test("a deleted Node gets its pod CIDR back, and its pods keep running", async () => {
-    const state = () =>
-      Promise.all([
-        field("nodes", ".items[*].spec.podCIDR"),
-        field("pods", ".items[*].status.containerStatuses[*].containerID"),
-      ]);
+    const state = async () => [
+      (await lab.api.list(nodes)).map(({ spec }) => spec.podCIDR),
+      (await lab.api.list(pods)).map(({ status }) =>
+        status.containerStatuses?.map((each) => each.containerID),
+      ),
+    ];
     const earlier = await state();
     await lab.kubectl.ok(["delete", "nodes", "n1", "n2", "--wait=false"]);
     for (const node of ["n1", "n2"])
       await waitFor(`${node} has a pod CIDR and serves DNS`, async () => {
-        const owner = await dnsSlice(node, ".metadata.ownerReferences[0].uid");
-        return (
-          owner === (await field(`node/${node}`, ".metadata.uid")) &&
-          (await field(`node/${node}`, ".spec.podCIDR")) !== ""
-        );
+        const owner = (await dnsSlice(node)).metadata.ownerReferences?.[0]?.uid;
+        const { metadata, spec } = await lab.api.get(nodes, node);
+        return owner === metadata.uid && Boolean(spec.podCIDR);
       });
     await reaches("one", "two");
     assert.deepEqual(await state(), earlier);
@@ -50,8 +50,12 @@ describe("the network of running pods", { skip }, () => {
   });
 
   test("a VPN's rule on a worker is a condition of its Node until the rule is removed", async () => {
-    const message = () =>
-      field("node/n2", '.status.conditions[?(@.type=="trivet.dev/AddressRangeProblem")].message');
+    const waitForMessage = (pattern: RegExp) =>
+      lab.api.waitFor(nodes, "n2", `the message ${pattern}`, ({ status }) =>
+        pattern.test(
+          status.conditions?.find(({ type }) => type === "trivet.dev/AddressRangeProblem")?.message ?? "",
+        ),
+      );
     const vpn = (verb: string) =>
       hosts.mustRun("n2", [
         "sh",
@@ -60,11 +64,11 @@ describe("the network of running pods", { skip }, () => {
       ]);
     await vpn("add");
     try {
-      await waitFor("the condition", async () => /routing rule 5270 .* in table 52/.test(await message()));
+      await waitForMessage(/routing rule 5270 .* in table 52/);
     } finally {
       await vpn("del");
     }
-    await waitFor("no condition", async () => (await message()) === "");
+    await waitForMessage(/^$/);
   });
 
   test("a Node that comes back with another pod CIDR moves its pods and its DNS there", async () => {
@@ -77,11 +81,11 @@ describe("the network of running pods", { skip }, () => {
       spec: { podCIDR: "10.42.77.0/24" },
     });
     await hosts.resume("n2");
-    await waitFor("a new address", async () =>
-      (await field("pod/two", ".status.podIP")).startsWith("10.42.77."),
+    await lab.api.waitFor(pods, "two", "a new address", ({ status }) =>
+      status.podIP?.startsWith("10.42.77."),
     );
     await reaches("one", "two");
-    await waitFor("DNS", async () => (await dnsSlice("n2", ".endpoints[0].addresses[0]")) === "10.42.77.1");
+    await waitFor("DNS", async () => (await dnsSlice("n2")).endpoints?.[0]?.addresses[0] === "10.42.77.1");
     assert.match(await inPod("two", "nslookup kubernetes.default.svc.cluster.local"), /10\.43\.0\.1\b/);
   });
 
@@ -120,6 +124,7 @@ describe("the network of running pods", { skip }, () => {
       "nft",
       "add table ip filter; add chain ip filter OUTPUT { type filter hook output priority 0; policy accept; }",
     ]);
+    await lab.api.waitForEvent(/FirewallNotOpened/, { namespace: "*" });
     await waitFor("the warning", async () =>
       /Warning +FirewallNotOpened .*iptables-nft/.test(await lab.kubectl.ok(["describe", "node", "n2"])),
     );
@@ -139,7 +144,7 @@ describe("the network of running pods", { skip }, () => {
   }
 
   async function reaches(from: string, to: string): Promise<void> {
-    const wget = `wget -qO- http://${await field(`pod/${to}`, ".status.podIP")}:8080/`;
+    const wget = `wget -qO- http://${(await lab.api.get(pods, to)).status.podIP}:8080/`;
     assert.match(await waitFor(`${from} reaches ${to}`, () => inPod(from, wget)), new RegExp(to));
   }
 
@@ -152,11 +157,7 @@ describe("the network of running pods", { skip }, () => {
     return lab.kubectl.ok(["exec", pod, "--", "timeout", "5", ...command.split(" ")]);
   }
 
-  function dnsSlice(node: string, path: string): Promise<string> {
-    return field(`endpointslice/kube-dns-${node}`, path, "kube-system");
-  }
-
-  function field(object: string, path: string, namespace = "default"): Promise<string> {
-    return lab.kubectl.ok(["get", "-n", namespace, object, "-o", `jsonpath={${path}}`]);
+  function dnsSlice(node: string): Promise<EndpointSlice> {
+    return lab.api.get(endpointSlices, `kube-system/kube-dns-${node}`);
   }
 });

@@ -38,7 +38,7 @@ describe("a node with a settings file", { skip }, () => {
     );
   const raw = (path: string) => kubectl.api.text(agent + path);
   const post = (path: string) => kubectl.run(["create", "--raw", agent + path, "-f", "-"], "");
-  const allPods = async () => (await kubectl.json<{ items: Pod[] }>(["get", "pods"])).items;
+  const allPods = (): Promise<Pod[]> => kubectl.api.list(pods);
   const events = (reason: string) => kubectl.ok(["get", "events", `--field-selector=reason=${reason}`]);
   const readSignalLog = () => readFileSync(join(home, "diary"), "utf8").trimEnd().split("\n");
 

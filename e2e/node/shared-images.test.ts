@@ -74,9 +74,13 @@ describe("an imported image", { skip }, () => {
     }));
     await lab.kubectl.waitForServiceAccount();
     await lab.api.apply(...pods);
-    await waitFor(
+    await lab.api.waitForList(
+      resources.pods,
+      {},
       "the pull failures",
-      async () => (await lab.kubectl.ok(["get", "pods"])).match(/Image/g)?.length === 3,
+      (all) =>
+        all.filter(({ status }) => status.containerStatuses?.[0]?.state?.waiting?.reason?.includes("Image"))
+          .length === 3,
     );
     assert.match(await importOn("n2", app), /is shared\n/);
     await reaches("n3", app, "n2");
@@ -84,9 +88,7 @@ describe("an imported image", { skip }, () => {
     await waitFor("the status", async () =>
       (await trivet("n3", "images", "status")).includes("on n1, n2, n3\n"),
     );
-    await waitFor("the event", async () =>
-      /pod\/ifnotpresent .*the one imported on n2/.test(await lab.kubectl.ok(["get", "events"])),
-    );
+    await lab.api.waitForEvent(/pod\/ifnotpresent .*the one imported on n2/);
   });
 
   test("is replaced by a worker only with approval", async () => {

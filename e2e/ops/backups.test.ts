@@ -148,9 +148,7 @@ describe("scheduled backups", { skip }, () => {
       /warning: .*the backup failed: s3:\/\/backups\/shop .* refused/,
     );
     assert.match(await lab.api.text("/metrics"), /^trivet_backup_failing 1$/m);
-    await waitFor("the event", async () =>
-      /BackupFailed.*refused/.test(await lab.kubectl.ok(["get", "events"])),
-    );
+    await lab.api.waitForEvent(/BackupFailed.*refused/);
     await trivet(survivor, "inspect", "--output", "/var/lib/trivet/report");
     const report = gunzipSync(readFileSync(`${lab.node(survivor).dataDir}/report`));
     assert.ok(report.includes("s3://backups/shop") && !report.includes(secretKey));

@@ -5,7 +5,8 @@ import { existsSync, mkdtempSync, rmdirSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { pods } from "#kube/kinds/resources.ts";
+import type { Resource } from "#kube/kinds/object.ts";
+import { namespaces, persistentVolumes, pods } from "#kube/kinds/resources.ts";
 import { findCniPlugins } from "#lib/host/paths.ts";
 import type { CheckResult } from "#ops/check/result.ts";
 import { demoImage } from "#ops/setup/demo.ts";
@@ -65,10 +66,13 @@ test(
 
     await t.test("a healthy cluster passes, and keeps no object or data of the check", async () => {
       assert.deepEqual(await check(), {});
-      await waitFor(
-        "the clean-up",
-        async () => !/trivet-check|pvc-/.test(await kubectl.ok(["get", "ns,pv"])),
-      );
+      for (const resource of [namespaces, persistentVolumes] as Resource[])
+        await lab.api.waitForList(
+          resource,
+          {},
+          "the clean-up",
+          (found) => !/trivet-check|pvc-/.test(JSON.stringify(found)),
+        );
       assert.doesNotMatch((await lab.exec("n1", "volumes")).stdout, /pvc-/);
     });
 

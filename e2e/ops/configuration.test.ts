@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { addonNames } from "#kube/contracts/addons.ts";
-import type { Node, Pod } from "#kube/kinds/types/core-v1.d.ts";
+import { configMaps, nodes, pods } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { taintText } from "#kube/contracts/node-identity.ts";
 import { readPolicy } from "#ops/backup/policy-client.ts";
@@ -32,15 +32,14 @@ describe("a cluster configured by files", { skip }, () => {
     put(host, "config.yaml", read(host, "/etc/trivet/config.yaml").replace(from, to));
   const processOf = (host: string) => read(host, "/var/lib/trivet/trivet.pid");
   const configMap = async (name: string) =>
-    (await kubectl.json<{ data: Record<string, string> }>(["get", "configmap", "-n", "kube-system", name]))
-      .data;
+    (await kubectl.api.get(configMaps, `kube-system/${name}`)).data ?? {};
   const backups = { keep: { last: 3 }, destination: { path: "/var/lib/backups" } };
   const backupPolicy = async () => (await readPolicy(lab.pathOf("n1", "/var/lib/trivet"))).policy;
   const servesTlsName = async (name: string) =>
     (await kubectl.run(["--tls-server-name", name, "get", "--raw", "/livez"])).code === 0;
 
   async function labelsAndTaints(name: string): Promise<string[]> {
-    const { metadata, spec } = await kubectl.json<Node>(["get", "node", name]);
+    const { metadata, spec } = await kubectl.api.get(nodes, name);
     const all = [
       ...Object.entries(metadata?.labels ?? {}).map((each) => each.join("=")),
       ...(spec?.taints ?? []).map(taintText),
@@ -187,7 +186,7 @@ taints: [gpu=a100:NoSchedule]
     }
     edit("n1", /custom-addons.*/, "");
     await trivet("n1", "up");
-    await assert.rejects(configMap("site"), /NotFound/);
+    await assert.rejects(configMap("site"), { reason: "NotFound" });
   });
 
   test("a revoked token is rejected, and a custom data directory ignores /etc/trivet/config.yaml", async () => {
@@ -241,17 +240,15 @@ taints: [gpu=a100:NoSchedule]
       { name: "mirrored", image: "registry.test/a:1" },
       { name: "direct", image: `${mirror}/b:1` },
     ];
-    await kubectl.apply({
+    await kubectl.api.apply({
       apiVersion: "v1",
       kind: "Pod",
       metadata: { name: "pulled" },
       spec: { nodeName: "n2", containers },
     });
-    await kubectl.ok(["wait", "--for=condition=Ready", "pod/pulled", "--timeout=180s"]);
+    await kubectl.api.waitForReadyPod("pulled");
     const ids = async () =>
-      (await kubectl.json<Pod>(["get", "pod", "pulled"])).status?.containerStatuses?.map(
-        (each) => each.containerID,
-      );
+      (await kubectl.api.get(pods, "pulled")).status?.containerStatuses?.map((each) => each.containerID);
     const running = await ids();
 
     edit("n2", /^/, "name: other\netcd-api: true\n");

@@ -16,6 +16,7 @@ import { after, before, describe, test } from "node:test";
 import type { Command } from "commander";
 import { createProgram } from "#cli/program.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
+import { leases } from "#kube/kinds/resources.ts";
 import { openLab } from "#lab/lab.ts";
 import { version } from "#lib/base/version.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -219,15 +220,16 @@ async function holdUpgradeLease(): Promise<() => Promise<void>> {
     metadata,
     spec: { holderIdentity: "n1" },
   });
+  const key = `${metadata.namespace}/${metadata.name}`;
   const release = new AbortController();
   const renewing = (async () => {
     for (; !release.signal.aborted; await delay(500))
-      await kubectl(`-n kube-system annotate lease trivet-upgrade --overwrite renewed=${Date.now()}`);
+      await lab.api.patch(leases, key, { metadata: { annotations: { renewed: String(Date.now()) } } });
   })();
   return async () => {
     release.abort();
     await renewing;
-    await kubectl("-n kube-system delete lease trivet-upgrade");
+    await lab.api.delete(leases, key);
   };
 }
 

@@ -2,10 +2,12 @@
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, statfsSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
+import { nodes, persistentVolumeClaims, persistentVolumes } from "#kube/kinds/resources.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { openLab } from "#lab/lab.ts";
+import { snapshots } from "#storage/local/plan/snapshot-api.ts";
 import { runCrashTest } from "../node/crashes/crashes.ts";
 import {
   must,
@@ -42,28 +44,27 @@ describe("local volumes", { skip }, () => {
   const kubectl = (...args: string[]): Promise<string> => lab.kubectl.ok(args);
   const sh = (name: string, script: string): Promise<string> =>
     kubectl("exec", name, "--", "sh", "-ec", script);
-  const ready = (...names: string[]) => until("condition=Ready", "pod", ...names);
-  const field = (object: string, path: string) => kubectl("get", object, "-o", `jsonpath={${path}}`);
+  const ready = (...names: string[]) => Promise.all(names.map((name) => lab.api.waitForReadyPod(name)));
+  const volumeOf = async (name: string) => (await lab.api.get(persistentVolumeClaims, name)).spec.volumeName!;
+  const listVolumes = async () =>
+    (await lab.api.list(persistentVolumes)).map(({ metadata }) => metadata.name);
+  const waitForDeletion = (volume: string) => lab.api.waitForDeletion(persistentVolumes, volume);
   const mebibytesOf = async (name: string) => Number((await sh(name, "df -Pm /data")).split(/\s+/).at(-6));
   const nobody = { runAsUser: 65534, runAsGroup: 65534 };
   const raw = { volumeDevices: [{ name: "data", devicePath: "/dev/data" }] };
   const volumeNames: string[] = [];
 
   async function expand(name: string, storage: string): Promise<void> {
-    await kubectl(
-      "patch",
-      "pvc",
-      name,
-      "-p",
-      JSON.stringify({ spec: { resources: { requests: { storage } } } }),
-    );
+    await lab.api.patch(persistentVolumeClaims, name, { spec: { resources: { requests: { storage } } } });
   }
 
-  /** Uses one kubectl watch instead of polling with many kubectl processes. */
-  const until = (condition: string, ...objects: string[]) =>
-    kubectl("wait", `--for=${condition}`, "--timeout=180s", ...objects);
   const waitForCapacity = (name: string, storage: string) =>
-    until(`jsonpath={.status.capacity.storage}=${storage}`, "pvc", name);
+    lab.api.waitFor(
+      persistentVolumeClaims,
+      name,
+      storage,
+      ({ status }) => status.capacity?.["storage"] === storage,
+    );
 
   async function trivet(node: string, ...command: string[]): Promise<string> {
     const { code, stdout, stderr } = await lab.exec(node, ...command);
@@ -98,7 +99,8 @@ describe("local volumes", { skip }, () => {
       );
     t.after(() => Promise.all([setAddon(null), kubectl("delete", "pvc/mirrored", "--ignore-not-found")]));
     await setAddon("enabled");
-    await until("condition=ReplicatedStorageReady=False", "node", "--all");
+    for (const { name } of lab.nodes)
+      await lab.api.waitForCondition(nodes, name, "ReplicatedStorageReady", "False");
     await lab.api.apply(claim("mirrored", "8Mi", { storageClassName: "replicated" }));
     const status = await trivet("n1", "status");
     assert.match(status, new RegExp(`Node n2 cannot store replicated volumes: ${cause}`));
@@ -128,7 +130,7 @@ describe("local volumes", { skip }, () => {
       pod("raw", {}, raw),
     );
     await ready("plain", "xfs", "raw");
-    volumeNames.push(...(await field("pv", ".items[*].metadata.name")).split(" "));
+    volumeNames.push(...(await listVolumes()));
     assert.equal(
       await sh("plain", "ls -A /data; echo one > /data/file; head -c 20971520 /dev/zero > /data/big"),
       "",
@@ -154,7 +156,7 @@ describe("local volumes", { skip }, () => {
       metadata: { name: "moment" },
       spec,
     });
-    await until("jsonpath={.status.readyToUse}=true", "volumesnapshot/moment");
+    await lab.api.waitFor(snapshots, "moment", "readyToUse", ({ status }) => status?.readyToUse);
     await sh("plain", "echo three > /data/file");
     const dataSource = { apiGroup: "snapshot.storage.k8s.io", kind: "VolumeSnapshot", name: "moment" };
     await lab.api.apply(
@@ -177,14 +179,16 @@ describe("local volumes", { skip }, () => {
     await Promise.all([waitForCapacity("xfs", "500Mi"), waitForCapacity("raw", "8Mi")]);
     assert.ok((await mebibytesOf("xfs")) > 400);
     assert.equal(await sh("raw", "blockdev --getsize64 /dev/data"), `${8 << 20}\n`);
-    const status = await waitFor(
+    const { status } = await lab.api.waitFor(
+      persistentVolumeClaims,
+      "plain",
       "an outcome",
-      async () =>
-        /"capacity":\{"storage":"100Mi"|FileSystemResizePending/.exec(
-          await field("pvc/plain", ".status"),
-        )?.[0],
+      (each) =>
+        (each.status.capacity?.["storage"] === "100Mi" ||
+          JSON.stringify(each.status).includes("FileSystemResizePending")) &&
+        each,
     );
-    if (status === "FileSystemResizePending") {
+    if (status.capacity?.["storage"] !== "100Mi") {
       await kubectl("delete", "pod", "plain");
       await lab.api.apply(pod("plain", nobody));
       await Promise.all([ready("plain"), waitForCapacity("plain", "100Mi")]);
@@ -196,9 +200,9 @@ describe("local volumes", { skip }, () => {
   });
 
   test("a read-only file system is reported by event and in status, until its pod is replaced", async () => {
-    const name = await field("pvc/plain", ".spec.volumeName");
+    const name = await volumeOf("plain");
     await lab.do("exec", worker, "--", "mount", "-o", "remount,ro", `/var/lib/trivet/storage/${name}/mount`);
-    await until("condition=VolumeReadOnly", "pvc/plain");
+    await lab.api.waitForCondition(persistentVolumeClaims, "plain", "VolumeReadOnly");
     await waitFor("the event", async () =>
       /Warning +VolumeReadOnly/.test(await kubectl("describe", "pod", "plain")),
     );
@@ -210,9 +214,11 @@ describe("local volumes", { skip }, () => {
     await lab.api.apply(pod("plain", nobody));
     await ready("plain");
     await sh("plain", "touch /data/file");
-    await waitFor(
-      "the condition is cleared",
-      async () => !/ReadOnly/.test(await field("pvc/plain", ".status")),
+    await lab.api.waitFor(
+      persistentVolumeClaims,
+      "plain",
+      "the condition to be cleared",
+      ({ status }) => !/ReadOnly/.test(JSON.stringify(status)),
     );
   });
 
@@ -226,11 +232,9 @@ describe("local volumes", { skip }, () => {
   });
 
   test("deleted PVCs are undeleted with their data, also after a power cut", async () => {
-    const volumes = await Promise.all(
-      ["pvc/plain", "pvc/raw"].map((each) => field(each, ".spec.volumeName")),
-    );
+    const volumes = await Promise.all(["plain", "raw"].map(volumeOf));
     await kubectl("delete", "pod,pvc", "plain", "raw", "--now");
-    await until("delete", "pv", ...volumes);
+    await Promise.all(volumes.map(waitForDeletion));
     await lab.do("kill", worker, "--power");
     await lab.do("start", worker);
     await waitFor("the trash", async () =>
@@ -248,9 +252,9 @@ describe("local volumes", { skip }, () => {
   });
 
   test("a disk that runs low loses its trash, and no pod", async () => {
-    const volume = await field("pvc/xfs", ".spec.volumeName");
+    const volume = await volumeOf("xfs");
     await kubectl("delete", "pod,pvc", "xfs", "--now");
-    await until("delete", "pv", volume);
+    await waitForDeletion(volume);
     const path = (await openLab()).pathOf(worker, `/var/lib/trivet/storage/${volume}`);
     const { bavail, bsize } = statfsSync(path);
     const threshold = `nodefs.available<${bavail * bsize + (200 << 20)}`;
@@ -264,7 +268,7 @@ describe("local volumes", { skip }, () => {
 
   test("purged PVCs leave nothing behind", async () => {
     await kubectl("delete", "pods,pvc,volumesnapshots", "--all");
-    await waitFor("the volumes are gone", async () => (await field("pv", ".items[*].metadata.name")) === "");
+    await lab.api.waitForDeletion(persistentVolumes, {});
     assert.match((await lab.exec("n1", "volumes", "purge", "--all")).stderr, /confirm with "--yes"/);
     assert.match(await trivet("n1", "volumes", "purge", "--all", "--yes"), /purged .* default\/plain/);
     assert.equal(readdirSync((await openLab()).pathOf(worker, "/var/lib/trivet/storage")).join(), "");
@@ -279,13 +283,13 @@ describe("local volumes", { skip }, () => {
     await lab.api.apply(claim("kept", "8Mi"), pod("kept"));
     await ready("kept");
     await sh("kept", "echo precious >/data/file");
-    const volume = await field("pvc/kept", ".spec.volumeName");
+    const volume = await volumeOf("kept");
     await trivet(worker, "reset", "--yes", "--keep-volumes");
     await trivet("n1", "remove-node", worker);
     assert.match(await trivet("n1", "volumes"), /default\/kept .* missing: the node is not in the cluster/);
     await kubectl("delete", "pod/kept", "--force", "--ignore-not-found");
     await kubectl("delete", "pvc/kept");
-    await until("delete", "pv", volume);
+    await waitForDeletion(volume);
     await trivet(worker, "join", "--worker", await trivet("n1", "add-node", "--worker", "--format", "short"));
     await waitFor("the orphan in the status", async () =>
       (await trivet("n1", "status")).includes(`trivet volumes adopt ${worker}/${volume}`),
@@ -310,7 +314,7 @@ describe("local volumes", { skip }, () => {
         pod("raw", {}, raw),
       );
       await ready("plain", "raw");
-      volumeNames.push(...(await field("pv", ".items[*].metadata.name")).split(" "));
+      volumeNames.push(...(await listVolumes()));
       assert.equal((await loopDevices()).length, 2);
       assert.match(
         (await lab.exec(worker, "reset")).stderr,

@@ -7,6 +7,7 @@ import { globSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { persistentVolumes, pods } from "#kube/kinds/resources.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
@@ -54,8 +55,12 @@ describe("volume backups", { skip }, () => {
   const kubectl = (...args: string[]): Promise<string> => lab.kubectl.ok(args);
   const sh = (script: string): Promise<string> => kubectl("exec", "db-0", "--", "sh", "-ec", script);
   const write = (word: string) => sh(`echo ${word} > /data/file; echo ${word} > /dev/raw-data`);
-  const read = () => waitFor("the pod's data", () => sh("cat /data/file; head -n1 /dev/raw-data"));
-  const handles = () => kubectl("get", "pv", "-o", "jsonpath={.items[*].spec.csi.volumeHandle}");
+  const read = async () => {
+    await lab.api.waitForReadyPod("db-0");
+    return waitFor("the pod's data", () => sh("cat /data/file; head -n1 /dev/raw-data"));
+  };
+  const handles = async () =>
+    (await lab.api.list(persistentVolumes)).map(({ spec }) => spec.csi?.volumeHandle).join(" ");
   const storedIds = () => readdirSync(join(lab.node("n2").dataDir, "storage"));
   const repository = () => globSync(`${lab.node("n1").dataDir}/backups/volumes-*`)[0]!;
   const s3Flags = (): string[] => [
@@ -78,6 +83,7 @@ describe("volume backups", { skip }, () => {
     lab = await TestLab.up(1, 1);
     await kubectl("cordon", "n1");
     await lab.api.apply(database);
+    await lab.api.waitForReadyPod("db-0");
     await waitFor("the pod", () => write("one"));
   });
 
@@ -120,6 +126,7 @@ describe("volume backups", { skip }, () => {
         spec,
       }),
     );
+    await lab.api.waitForReadyPod("audit/reader");
     assert.equal(
       await waitFor("the copy", () => kubectl("exec", "-n", "audit", "reader", "--", "cat", "/data/file")),
       "one\n",
@@ -129,7 +136,7 @@ describe("volume backups", { skip }, () => {
 
   test("a wrong passphrase or a corrupt repository changes no volume", async (t) => {
     await kubectl("scale", "statefulset/db", "--replicas=0");
-    await waitFor("the pod to stop", async () => (await kubectl("get", "pods", "-o", "name")) === "");
+    await lab.api.waitForDeletion(pods, {});
     const [oldHandles, oldIds] = [await handles(), storedIds()];
     const restore = ["backups", "restore-volumes", "latest", "--pvc=default/data-db-0", "--replace"];
     assert.match(await trivet(1, ...restore, `--passphrase-file=${files}/wrong`), /the passphrase is wrong/);

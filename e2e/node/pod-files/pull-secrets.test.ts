@@ -8,7 +8,7 @@ import { exportImages, importArchive } from "#node/kubelet/images/images.ts";
 import { stageImage } from "#node/kubelet/image-sharing/staging.ts";
 import type { PodSpec } from "#node/kubelet/types.ts";
 import { missingContainers } from "../../harness/containers.ts";
-import { must, waitFor } from "../../harness/harness.ts";
+import { must } from "../../harness/harness.ts";
 import { startRegistry } from "./registry.ts";
 import { shell, startScratchNode } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
@@ -129,10 +129,6 @@ describe("pull secrets", { skip: missingContainers, concurrency: true }, () => {
     assert.equal(team, "runs");
     assert.match(other!, /401 Unauthorized/);
     assert.match(untrusted!, /unknown authority/);
-    await waitFor("the event", async () =>
-      (await node.kubectl.ok(["get", "events"])).includes(
-        "Unable to retrieve some image pull secrets (absent)",
-      ),
-    );
+    await node.kubectl.api.waitForEvent(/Unable to retrieve some image pull secrets \(absent\)/);
   });
 });

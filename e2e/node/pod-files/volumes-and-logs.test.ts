@@ -192,9 +192,7 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
     });
     assert.equal(existsSync(join(node.directory, "unwanted")), false);
     await node.kubectl.api.delete(configMaps, "deleted");
-    await waitFor("the warning", async () =>
-      (await node.kubectl.ok(["get", "events"])).includes('volume "map" : configmap "deleted" not found'),
-    );
+    await node.kubectl.api.waitForEvent(/volume "map" : configmap "deleted" not found/);
     // The container can exit before the command returns.
     await Promise.allSettled([node.sh("thrifty", "touch /tmp/end")]);
     await waitFor("the restart", async () => {

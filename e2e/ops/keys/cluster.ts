@@ -80,7 +80,7 @@ export class Cluster {
   }
 
   async rotation(node = "n1"): Promise<RotationStatus> {
-    const body = await this.kubectl(node).ok(["get", "--raw", "/trivet/v1/keys", "--request-timeout=10s"]);
+    const body = await this.kubectl(node).api.text("/trivet/v1/keys", 10_000);
     return parseJson(rotationStatusSchema, body, "the rotation's status");
   }
 

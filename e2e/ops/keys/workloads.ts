@@ -41,9 +41,9 @@ export async function startWorkloads(cluster: Cluster): Promise<void> {
 export async function waitForWorkloads(cluster: Cluster): Promise<void> {
   const pods = podsOf(cluster);
   const waits = pods.map(async (pod) => {
-    const since = `--since-time=${new Date().toISOString()}`;
+    const query = `sinceTime=${new Date().toISOString().replace(/\.\d+/, "")}&tailLines=${rounds}`;
     await waitFor(`the requests of ${pod} to succeed`, async () => {
-      assert.equal(await clientLog(cluster, pod, since, `--tail=${rounds}`), "ok\n".repeat(rounds));
+      assert.equal(await clientLog(cluster, pod, query), "ok\n".repeat(rounds));
       return true;
     });
   });
@@ -51,7 +51,7 @@ export async function waitForWorkloads(cluster: Cluster): Promise<void> {
   for (const node of cluster.nodes("control-plane")) {
     const kubectl = cluster.kubectl(node);
     await waitFor(`${node} to serve`, () => kubectl.api.text("/readyz"));
-    const password = await kubectl.ok(["get", "secret", "shop", "-o", "jsonpath={.data.password}"]);
+    const password = (await kubectl.api.get(resources.secrets, "shop")).data!["password"]!;
     assert.equal(atob(password), "before any rotation");
     assert.equal(await kubectl.ok(["exec", pods.at(-1)!, "-c", "web", "--", "echo", "hello"]), "hello\n");
   }
@@ -67,13 +67,13 @@ export function readDisturbances(cluster: Cluster): Promise<object[]> {
         ({ containerID }) => containerID,
       ),
       failures: (await clientLog(cluster, pod)).replaceAll("ok\n", ""),
-      clientGo: await kubectl.ok(["logs", pod, "-c", "client-go"]),
+      clientGo: await kubectl.api.logs(pod, "container=client-go"),
     })),
   );
 }
 
-function clientLog(cluster: Cluster, pod: string, ...flags: string[]): Promise<string> {
-  return cluster.kubectl().ok(["logs", pod, "-c", "client", "--request-timeout=30s", ...flags]);
+function clientLog(cluster: Cluster, pod: string, query = ""): Promise<string> {
+  return cluster.kubectl().api.logs(pod, `container=client&${query}`, 30_000);
 }
 
 function podOn(nodeName: string): object {
