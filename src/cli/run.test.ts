@@ -4,9 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { openSync } from "node:fs";
+import { chmodSync, mkdtempDisposableSync, openSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { test } from "node:test";
+import { after, test } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
 import { run } from "#lib/host/subprocess.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
@@ -44,15 +45,21 @@ const wrongCauses: Record<Situation, RegExp[]> = {
   "a failing API server": [noNode, otherRole, sudo, fullDisk, /node is not running/],
 };
 
+/** The situations share a compile cache, because compiling every command takes longer than running it. */
+const compileCache = mkdtempDisposableSync(join(tmpdir(), "trivet-compile-cache-"));
+chmodSync(compileCache.path, 0o1777);
+after(() => compileCache.remove());
+
 /** The commands run as "nobody", so that they cannot change the host even if they believe that they are root. */
 const sandbox = `
   ip link set lo up
-  mount -t tmpfs tmpfs /run && mkdir /run/source && touch /run/node
-  mount --bind "$1" /run/source && mount --bind "$2" /run/node
+  mount -t tmpfs tmpfs /run && mkdir /run/source /run/cache && touch /run/node
+  mount --bind "$1" /run/source && mount --bind "$2" /run/node && mount --bind "$3" /run/cache
   for directory in /var/lib /var/tmp /tmp; do mount -t tmpfs -o size=48m tmpfs $directory; done
   cd /tmp
   exec setpriv --reuid 65534 --regid 65534 --clear-groups env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/tmp \\
-    /run/node --no-warnings /run/source/src/cli/all-commands.test-support.ts "$3"`;
+    NODE_COMPILE_CACHE=/run/cache /run/node --no-warnings --import=/run/source/src/main/own-imports.ts \\
+    /run/source/src/cli/all-commands.test-support.ts "$4"`;
 
 for (const [situation, wrong] of Object.entries(wrongCauses))
   test(
@@ -67,6 +74,7 @@ for (const [situation, wrong] of Object.entries(wrongCauses))
         "sh",
         join(import.meta.dirname, "../.."),
         process.execPath,
+        compileCache.path,
         situation,
       ];
       const stdout = await run("unshare", [...namespaces, ...script], { timeoutMs: 300_000 });
