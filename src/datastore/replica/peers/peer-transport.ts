@@ -9,7 +9,7 @@
  */
 
 import { randomUUID } from "node:crypto";
-import { createServer, connect, createSecureContext } from "node:tls";
+import { createServer, connect } from "node:tls";
 import type { Server, TLSSocket } from "node:tls";
 import { joinHostPort, splitHostPort } from "#lib/base/host-port.ts";
 import type { Logger } from "#lib/base/ports.ts";
@@ -28,6 +28,7 @@ import { PeerConnection, protocolVersion } from "./peer-connection.ts";
 import { PeerTrust } from "./peer-trust.ts";
 import type { Peer, PeerTransport, PeerTransportEvents } from "../ports.ts";
 import type { Revocations } from "./revocations.ts";
+import { clientContextOf, tlsOptions } from "./secure-context.ts";
 import { createHello, exchangeHellos, successionOf } from "./succession.ts";
 import type { PeerTls } from "../types.ts";
 import type { Hello, Succession } from "./peer-messages.ts";
@@ -236,7 +237,7 @@ export class TlsTransport implements PeerTransport {
     const socket = connect({
       host,
       port,
-      secureContext: createSecureContext(tlsOptions(this.#trust.tls)),
+      secureContext: clientContextOf(this.#trust.tls),
       // The CA proves that the server is a peer. Its name is checked against the hello instead of the host name.
       checkServerIdentity: () => undefined,
       servername: "trivet-replica",
@@ -522,8 +523,4 @@ export class TlsTransport implements PeerTransport {
 /** Capability 5 does not send its number, but is the first whose response has `hasLeader`. */
 function isRecent({ capability, hasLeader }: Hello): boolean {
   return capability === undefined ? hasLeader !== undefined : capability >= minimumCapability;
-}
-
-function tlsOptions(tls: PeerTls) {
-  return { ca: tls.ca, cert: tls.cert, key: tls.key, minVersion: "TLSv1.3" as const };
 }

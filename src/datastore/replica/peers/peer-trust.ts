@@ -7,6 +7,7 @@
  * session, which makes the proof useless on any other connection.
  */
 import { sign, verify, X509Certificate } from "node:crypto";
+import type { KeyObject } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { ByteReader, ByteWriter } from "#datastore/store/bytes.ts";
 import { splitBundle } from "#lib/tls/credentials.ts";
@@ -29,6 +30,9 @@ export class PeerTrust {
   readonly #connections = new Map<TLSSocket, Connection>();
   readonly #revocations: Revocations | undefined;
   #tls: PeerTls;
+  /** The certificate and the CAs' public keys of `#tls`. Parsing them is a large part of a connection's cost. */
+  #own: X509Certificate | undefined;
+  readonly #authorityKeys = new Map<string, KeyObject>();
 
   constructor(tls: PeerTls, revocations?: Revocations) {
     this.#revocations = revocations;
@@ -42,6 +46,8 @@ export class PeerTrust {
 
   setTls(tls: PeerTls): void {
     this.#tls = tls;
+    this.#own = undefined;
+    this.#authorityKeys.clear();
     for (const [socket, connection] of this.#connections)
       if (this.#issuerOf(connection.peer) === undefined) socket.destroy();
       else this.#presentCertificate(socket, connection);
@@ -85,7 +91,8 @@ export class PeerTrust {
 
   #presentCertificate(socket: TLSSocket, connection: Connection): void {
     if (socket.destroyed || connection.send === undefined) return;
-    const own = new X509Certificate(this.#tls.cert);
+    const own = (this.#own ??= new X509Certificate(this.#tls.cert));
+    if (own.raw.equals(connection.own.raw)) return;
     const hasSameKey = isSameKey(own.publicKey, connection.own.publicKey);
     if (hasSameKey && this.#issuerOf(own) === this.#issuerOf(connection.own)) return;
     connection.own = own;
@@ -109,7 +116,10 @@ export class PeerTrust {
   }
 
   #issuerOf(certificate: X509Certificate): string | undefined {
-    return splitBundle(this.#tls.ca).find((ca) => certificate.verify(new X509Certificate(ca).publicKey));
+    const keyOf = (ca: string): KeyObject => new X509Certificate(ca).publicKey;
+    return splitBundle(this.#tls.ca).find((ca) =>
+      certificate.verify(this.#authorityKeys.getOrInsertComputed(ca, keyOf)),
+    );
   }
 }
 

@@ -14,6 +14,7 @@ import type { ConfState, NodeId } from "#datastore/raft/types.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
 import type { ClusterState } from "../cluster-state.ts";
 import { RejoinRequiredError } from "../errors.ts";
+import { clientContextOf } from "./secure-context.ts";
 import { parseMemberId } from "../member-id.ts";
 import { PeerConnection } from "./peer-connection.ts";
 import type { MemberRecord, PeerTls } from "../types.ts";
@@ -96,14 +97,10 @@ export function exchangeHellos(
   timeoutMs: number,
   signal?: AbortSignal,
 ): Promise<Hello | undefined> {
-  const { ca, cert, key } = tls;
   return new Promise((resolve) => {
     const socket = connect({
       ...splitHostPort(address),
-      ca,
-      cert,
-      key,
-      minVersion: "TLSv1.3",
+      secureContext: clientContextOf(tls),
       checkServerIdentity: () => undefined,
     });
     let timer: NodeJS.Timeout | undefined;
