@@ -25,6 +25,8 @@ const clockSkewMs = 5 * 60 * 1000;
 /** A CA's validity must not depend on the clock being correct at its creation. */
 const authorityBackdateMs = 30 * dayMs;
 
+let lastIssuer: (KeyAndCertificate & { parsed: Promise<Issuer> }) | undefined;
+
 /** Creates a self-signed CA. Generates a key unless one is given. */
 export async function createAuthority(
   commonName: string,
@@ -54,7 +56,7 @@ export async function createAuthority(
 
 /** Returns a second certificate for the CA `certificatePem`, with `authority` as its issuer. */
 export async function crossSign(authority: KeyAndCertificate, certificatePem: string): Promise<string> {
-  const issuer = new x509.X509Certificate(authority.certificate);
+  const issuer = await issuerOf(authority);
   const { subject, notBefore, notAfter, publicKey, extensions } = new x509.X509Certificate(certificatePem);
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: randomBytes(16).toString("hex"),
@@ -64,8 +66,8 @@ export async function crossSign(authority: KeyAndCertificate, certificatePem: st
     notAfter,
     signingAlgorithm: algorithm,
     publicKey,
-    signingKey: await signingKeyOf(authority),
-    extensions: [...extensions, await x509.AuthorityKeyIdentifierExtension.create(issuer)],
+    signingKey: issuer.signingKey,
+    extensions: [...extensions, issuer.keyIdentifier],
   });
   return certificate.toString("pem") + "\n";
 }
@@ -152,7 +154,7 @@ export async function signAsRequested(
   if (!(await parsed.verify()))
     throw new StatusError("BadRequest", "the certificate request is not signed by its own key");
   const names = findSanExtension(parsed);
-  const issuer = new x509.X509Certificate(authority.certificate);
+  const issuer = await issuerOf(authority);
   const nowMs = Date.now();
   const certificate = await x509.X509CertificateGenerator.create({
     serialNumber: randomBytes(16).toString("hex"),
@@ -162,11 +164,11 @@ export async function signAsRequested(
     notAfter: new Date(Math.min(nowMs + request.validSeconds * 1000, issuer.notAfter.getTime())),
     signingAlgorithm: algorithm,
     publicKey: parsed.publicKey,
-    signingKey: await signingKeyOf(authority),
+    signingKey: issuer.signingKey,
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       ...usageExtensions(request.usages),
-      await x509.AuthorityKeyIdentifierExtension.create(issuer),
+      issuer.keyIdentifier,
       ...(names === undefined ? [] : [names]),
     ],
   });
@@ -180,7 +182,7 @@ export async function signWorkload(
   { commonName, uri, dnsNames, notBeforeMs, notAfterMs }: WorkloadCertificate,
 ): Promise<string> {
   const { publicKey } = parseRequest(request);
-  const issuer = new x509.X509Certificate(authority.certificate);
+  const issuer = await issuerOf(authority);
   const isRsa = publicKey.algorithm.name.startsWith("RSA");
   const usages = ["digital signature", ...(isRsa ? ["key encipherment"] : []), "client auth", "server auth"];
   const certificate = await x509.X509CertificateGenerator.create({
@@ -191,11 +193,11 @@ export async function signWorkload(
     notAfter: new Date(notAfterMs),
     signingAlgorithm: algorithm,
     publicKey,
-    signingKey: await signingKeyOf(authority),
+    signingKey: issuer.signingKey,
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       ...usageExtensions(usages),
-      await x509.AuthorityKeyIdentifierExtension.create(issuer),
+      issuer.keyIdentifier,
       new x509.SubjectAlternativeNameExtension([
         { type: "url", value: uri },
         ...dnsNames.map((value) => ({ type: "dns" as const, value })),
@@ -257,7 +259,7 @@ async function sign(
   request: CertificateRequest,
   nowMs: number,
 ): Promise<string> {
-  const issuer = new x509.X509Certificate(authority.certificate);
+  const issuer = await issuerOf(authority);
   const usages = request.usages.map((usage) =>
     usage === "server" ? x509.ExtendedKeyUsage.serverAuth : x509.ExtendedKeyUsage.clientAuth,
   );
@@ -272,7 +274,7 @@ async function sign(
     notAfter: new Date(Math.min(nowMs + request.validDays * dayMs, issuer.notAfter.getTime())),
     signingAlgorithm: algorithm,
     publicKey,
-    signingKey: await signingKeyOf(authority),
+    signingKey: issuer.signingKey,
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(
@@ -280,7 +282,7 @@ async function sign(
         true,
       ),
       new x509.ExtendedKeyUsageExtension(usages),
-      await x509.AuthorityKeyIdentifierExtension.create(issuer),
+      issuer.keyIdentifier,
       ...(request.hosts.length === 0
         ? []
         : [
@@ -326,9 +328,24 @@ function signingAlgorithmOf({
   return found;
 }
 
-function signingKeyOf({ key }: KeyAndCertificate): Promise<webcrypto.CryptoKey> {
-  const der = createPrivateKey(key).export({ format: "der", type: "pkcs8" });
-  return webcrypto.subtle.importKey("pkcs8", der, algorithm, false, ["sign"]);
+/** A node requests several certificates of one CA in a row, and parsing the CA is a third of the work for each. */
+function issuerOf({ key, certificate }: KeyAndCertificate): Promise<Issuer> {
+  if (lastIssuer?.key !== key || lastIssuer.certificate !== certificate)
+    lastIssuer = { key, certificate, parsed: parseIssuer({ key, certificate }) };
+  return lastIssuer.parsed;
+}
+
+async function parseIssuer(authority: KeyAndCertificate): Promise<Issuer> {
+  const certificate = new x509.X509Certificate(authority.certificate);
+  const { subject, notBefore, notAfter } = certificate;
+  const signingKey = createPrivateKey(authority.key).toCryptoKey(algorithm, false, ["sign"]);
+  const keyIdentifier = await x509.AuthorityKeyIdentifierExtension.create(certificate);
+  return { subject, notBefore, notAfter, signingKey, keyIdentifier };
+}
+
+interface Issuer extends Pick<x509.X509Certificate, "subject" | "notBefore" | "notAfter"> {
+  signingKey: webcrypto.CryptoKey;
+  keyIdentifier: x509.AuthorityKeyIdentifierExtension;
 }
 
 interface SigningAlgorithm {
