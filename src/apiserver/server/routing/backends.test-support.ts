@@ -59,8 +59,11 @@ export async function startBackends(address: string, onDial: (access: Access) =>
     server.on("request", (incoming, response) => {
       report(incoming);
       const list = { kind: "APIResourceList", groupVersion: `${remoteGroup}/v1`, resources: remoteResources };
-      response.setHeader("content-type", "application/json");
-      response.end(JSON.stringify(incoming.url === `/apis/${remoteGroup}/v1` ? list : {}));
+      const body = JSON.stringify(incoming.url === `/apis/${remoteGroup}/v1` ? list : {});
+      // Without a length, the client closes the connection after a HEAD request.
+      response
+        .writeHead(200, { "content-type": "application/json", "content-length": body.length })
+        .end(body);
     });
     server.on("upgrade", (incoming, socket) => {
       report(incoming);

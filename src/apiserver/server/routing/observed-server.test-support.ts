@@ -2,9 +2,8 @@
  * Runs a populated API server, and observes from the outside what each request really does: which objects it returns,
  * which keys it writes and which servers it dials. Writes are recorded but refused, so every request meets the same state.
  */
-import { once } from "node:events";
 import net from "node:net";
-import { duplexPair } from "node:stream";
+import { Duplex } from "node:stream";
 import { setImmediate } from "node:timers/promises";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
@@ -133,12 +132,19 @@ async function exchange(api: ApiServer, request: GeneratedRequest, user: HttpUse
 }
 
 async function upgrade(api: ApiServer, http: HttpRequest) {
-  const [client, server] = duplexPair();
+  const responded = Promise.withResolvers<void>();
   let text = "";
-  client.on("error", () => undefined).on("data", (chunk: Buffer) => (text += chunk.toString("latin1")));
+  const server = new Duplex({
+    read() {},
+    write(chunk: Buffer, _encoding, done) {
+      text += chunk.toString("latin1");
+      responded.resolve();
+      done();
+    },
+  });
   server.on("error", () => undefined);
   api.upgrade(http, Object.assign(server, { setTimeout: () => server }) as unknown as net.Socket);
-  await once(client, "data");
+  await responded.promise;
   const status = Number(text.split(" ", 2)[1]);
   if (status === 101) await setImmediate();
   server.destroy();

@@ -1,6 +1,7 @@
 /** Checks that what is served was authorized. e2e/compat/upstream-routes.test.ts sends these requests to kube-apiserver too. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import tls from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import type { HttpUser } from "#lib/base/http.ts";
 import { hostAddress as address } from "#lib/testing/host-address.test-support.ts";
@@ -12,6 +13,9 @@ import { startObservedServer } from "./observed-server.test-support.ts";
 import type { Outcome } from "./observed-server.test-support.ts";
 import { describe, generateRequests } from "./requests.test-support.ts";
 import type { GeneratedRequest } from "./requests.test-support.ts";
+
+// Every relayed upgrade has its own TLS handshake, and the post-quantum key exchange would double its cost.
+tls.DEFAULT_ECDH_CURVE = "X25519";
 
 test(
   "no request returns, changes or dials anything that a SubjectAccessReview for the real target denies",
@@ -34,6 +38,8 @@ test(
     );
     const violations: string[] = [];
     const permitted = new Set<string>();
+    // Most requests are refused with an error whose stack nobody reads.
+    Error.stackTraceLimit = 0;
     for (const request of generateRequests(resources)) {
       const { resource, subresource } = request;
       const { status, effects: possible } = await observe(request, administrator);
