@@ -6,6 +6,7 @@ import { ignoreReasons } from "#lib/base/errors.ts";
 import { readSettingsData } from "#kube/client/cluster-settings.ts";
 import type { Client, ResourceName } from "#kube/client/types.ts";
 import type { ConfigData } from "#kube/contracts/config-key.ts";
+import { storedText } from "#kube/contracts/former-settings.ts";
 import { balancerReasonOf } from "#kube/contracts/load-balancing.ts";
 import { upstreamTolerationSeconds } from "#kube/contracts/pod-failover.ts";
 import { isStandardApiPort, selectsProxy } from "#kube/contracts/policy-aliases.ts";
@@ -172,8 +173,7 @@ const changes: readonly Change[] = [
 ];
 
 function applies({ key, choices }: Change, settings: ConfigData): boolean {
-  if (key === "pod-failover") return !("podFailoverSeconds" in settings || "huge-page-limits" in settings);
-  return choices === undefined ? settings[key] !== "on" : settings[key] === undefined;
+  return choices === undefined ? settings[key] !== "on" : storedText(settings, key) === undefined;
 }
 
 /** The installed command may already be this release's, which cannot set a removed switch. */
