@@ -58,8 +58,11 @@ describe("commands that inspect a running node", { skip }, () => {
     await kubectl.ok(["patch", "cm", "moods", "-p", '{"data":{"now":"bad"}}']);
     await kubectl.api.delete(configMaps, "moods");
     const text = await trivet("history", "cm", "moods");
-    assert.match(text, /^revision \d+ +20\S+Z +kubectl-create\n +oldest retained version\n/);
-    assert.match(text, /kubectl-patch\n +data\.now: "good" -> "bad"\n/);
+    assert.match(
+      text,
+      /^revision \d+ +20\S+Z +kubectl-create +by kubernetes-admin\n +oldest retained version\n/,
+    );
+    assert.match(text, /kubectl-patch +by kubernetes-admin\n +data\.now: "good" -> "bad"\n/);
     assert.match(text, /deleted\n$/);
     const nobody = await run(launcher, ["history", "cm", "nobody", "--data-dir", dataDir]);
     assert.match(nobody.stderr, /^trivet: no history found for cm "nobody" /);
