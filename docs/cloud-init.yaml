@@ -16,5 +16,5 @@ packages: [ca-certificates, curl]
 runcmd:
   - |
     set -e
-    curl --fail --location --retry 10 --output /run/install.sh https://forge.example/OWNER/trivet/releases/download/v0.5.0/install.sh
+    curl --fail --location --retry 10 --output /run/install.sh https://forge.example/OWNER/trivet/releases/download/v0.6.0/install.sh
     sh /run/install.sh up
