@@ -6,6 +6,7 @@ import type { ImportRule } from "./scripts/import-rules.ts";
 
 const timers = ["setTimeout", "setInterval", "setImmediate"];
 const impureGlobals = [...timers, "process", "performance", "fetch", "crypto", "Buffer"];
+const seededFastCheck = "src/lib/testing/fast-check.test-support.ts";
 const useHttp = "Send requests with #lib/http.";
 /** Packages that only their home module may import. */
 const confinedImports = [
@@ -71,13 +72,17 @@ export default defineConfig({
     {
       files: ["**/*.test.ts", "**/*.test-support.ts", "e2e/**", "bench/**", "scripts/**"],
       rules: {
-        "no-restricted-imports": "off",
+        "no-restricted-imports": [
+          "error",
+          { paths: [{ name: "fast-check", message: `Import ${seededFastCheck}, which sets the seed.` }] },
+        ],
         "no-restricted-globals": "off",
         "no-restricted-properties": "off",
         "typescript/no-floating-promises": "off",
         "typescript/unbound-method": "off",
       },
     },
+    { files: [seededFastCheck], rules: { "no-restricted-imports": "off" } },
     {
       files: ["scripts/**"],
       rules: {

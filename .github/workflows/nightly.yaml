@@ -21,7 +21,19 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/debian
         with:
-          command: npm ci && npm run test:slow ${{ matrix.group }}
+          command: npm ci && FUZZ_SEED=${{ github.run_number }} npm run test:slow ${{ matrix.group }}
+  # Other workflows use one fixed seed. To repeat a failure, set FUZZ_SEED to the number of the run.
+  fresh-seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/debian
+        with:
+          command: export FUZZ_SEED=${{ github.run_number }} && npm cit && npm run test:e2e e2e/node/devices.test.ts e2e/network/network-rules.test.ts
   # These runners do not gate releases: GitHub retires 22.04 on 17 April 2027, and introduced 26.04 as a preview.
   platforms:
     uses: ./.github/workflows/platforms.yaml

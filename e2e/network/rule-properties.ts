@@ -8,7 +8,7 @@ import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { networkInterfaces } from "node:os";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 
 import { objectKey } from "#kube/client/object-store.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -24,7 +24,6 @@ import { ServiceTable } from "#network/proxy/service-table.ts";
 assert.deepEqual(Object.keys(networkInterfaces()), [], "the network namespace is empty");
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const parameters = {
-  seed: Number(process.env["FUZZ_SEED"] ?? 1),
   numRuns: Number(process.env["FUZZ_RUNS"] ?? 20),
   endOnFailure: true,
 };

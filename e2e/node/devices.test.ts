@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmdirSync, statSync, symlinkSync
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { replaceDeviceFilter } from "#node/host-devices/host/device-filter.ts";
 import type { Pod } from "#node/kubelet/types.ts";
 import { callKubelet } from "#node/resource-managers/plugins.test-support.ts";

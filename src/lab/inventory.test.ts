@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { firstFreeSubnet } from "./inventory.ts";
 import { initialLabState } from "./layout.ts";
 

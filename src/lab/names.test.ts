@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { dirname, resolve } from "node:path";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { defaultLabDir, isLabName, labCommand, labDirOf, labNameOf, namedLabsDir } from "./names.ts";
 
 test("a name is rejected, or has a directory of its own that needs no quoting", async () => {

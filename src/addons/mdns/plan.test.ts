@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { reportAnnotation, tableAnnotation, tableOf } from "#kube/contracts/mdns.ts";
 import type { NodeReport } from "#kube/contracts/mdns.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";

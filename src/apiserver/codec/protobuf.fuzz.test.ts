@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exactNumber } from "#lib/base/exact-json.ts";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { anyBytes, fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { messageFields } from "#kube/kinds/protobuf.ts";

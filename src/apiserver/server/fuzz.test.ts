@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { ApiServer } from "./server.ts";
 import { testServer } from "./server.test-support.ts";

@@ -1,7 +1,7 @@
 /** Checks that malformed requests get the right status code and do not harm the server. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { ApiServer } from "./server.ts";

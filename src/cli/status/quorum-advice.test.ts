@@ -1,7 +1,7 @@
 /** Tests what `trivet status` advises and `trivet recover` allows on a node without a leader, in generated clusters. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { judgeQuorum } from "#cluster/recovery/quorum.ts";
 import { planRecovery } from "#cluster/recovery/recovery.ts";
 import type { Survey } from "#cluster/recovery/recovery.ts";
@@ -62,7 +62,7 @@ test("recovery is advised only without a quorum, and refused while a reachable m
     if (!isRefused)
       assert.match(text, /trivet (help )?recover/, "status leads to a recovery that is possible");
   });
-  await fc.assert(property, { seed: 1, numRuns: 3000 });
+  await fc.assert(property, { numRuns: 3000 });
   assert.deepEqual([...verdicts].sort(), ["electing", "led", "lost", "unknown"]);
 });
 

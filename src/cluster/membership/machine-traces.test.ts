@@ -1,7 +1,7 @@
 /** Whatever happens to a cluster, it never understates what a machine has held, and never takes one machine for another. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { createRequest } from "#cluster/pki/certificates.ts";
 import { recordLockOuts } from "#cluster/pki/machine-records.ts";
 import { machinePrefix } from "#cluster/pki/machines.ts";
@@ -56,7 +56,6 @@ test("no sequence of events makes the cluster understate what a machine has held
       }
     }),
     {
-      seed: 1,
       numRuns: 40,
       examples: [[["control-plane", "recover"]], [["control-plane", "remove", "upgrade", "worker"]]],
     },

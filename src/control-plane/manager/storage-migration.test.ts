@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { storageMigrationController } from "#control-plane/controllers/storage-migration.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { createNodeInfo } from "./node-info.ts";
 import { TopologyCounts } from "./topology-counts.ts";
 import type { NodeInfo } from "./types.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { fuzzOptions } from "#lib/testing/fuzz.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { configurationOf, hasQuorum, isJoint, nextConfiguration, validateChange } from "./configuration.ts";
 import { parseChange } from "./testing/scenario-notation.ts";
 import type { ConfState } from "./types.ts";
@@ -55,5 +55,5 @@ test("every reachable configuration is valid, and its quorums overlap those of i
       current = next;
     }
   });
-  await fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import test from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { configurationOf } from "./configuration.ts";
 import { Raft } from "./raft.ts";
 import { MemoryLog } from "./testing/memory-log.ts";
@@ -167,5 +167,5 @@ test("the log equals a plain array under any order of overwrites, snapshots, wri
       assert.ok(model.every((each) => log.has(each.index, each.term)));
     }
   });
-  await fc.assert(property, { seed: 1, numRuns: 300 });
+  await fc.assert(property, { numRuns: 300 });
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { configurationOf } from "./configuration.ts";
 import { Scenario } from "./testing/scenario.ts";
 import type { Entry, Message, MessageType } from "./types.ts";
@@ -156,7 +156,7 @@ test("validateMessage never throws for arbitrary input", async () => {
       const reason = validateMessage(each as unknown as Message, receiver);
       assert.ok(reason === undefined || reason.length > 0);
     }),
-    { seed: 3, numRuns: 3000 },
+    { numRuns: 3000 },
   );
 });
 
@@ -264,7 +264,7 @@ test("random well-formed messages stop the core only with a documented error", a
         stopped++;
       }
     }),
-    { seed: 11, numRuns: 1500 },
+    { numRuns: 1500 },
   );
   assert.ok(accepted > 5000, `too few messages passed validation: ${accepted}`);
   assert.ok(stopped < 1500 / 5, `too many runs stopped the member: ${stopped}`);

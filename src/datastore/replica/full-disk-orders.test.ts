@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errorMessage } from "#lib/base/errors.ts";
+import { seed } from "#lib/testing/fast-check.test-support.ts";
 import { fuzzOptions } from "#lib/testing/fuzz.test-support.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 
@@ -15,7 +16,7 @@ type Step = (typeof sequences)[number][number];
 const cases = interleavings(sequences).flatMap((steps) =>
   (["follower", "leader"] as const).map((role) => ({ role, steps })),
 );
-const { numRuns, seed } = fuzzOptions(10);
+const { numRuns } = fuzzOptions(10);
 /** It has no factor in common with the number of cases, so no case repeats. */
 const stride = 127;
 

@@ -1,7 +1,7 @@
 /** Writes histories with wrong clocks that no leader has corrected, as in a small cluster. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Operation } from "#lib/backend/backend.ts";
 import { forkStore } from "./fork.ts";

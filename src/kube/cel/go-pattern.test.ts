@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { compilePattern, goPattern, patternProblem } from "./go-pattern.ts";
 
 const assertMatches = (pattern: string, matching: string[], nonMatching: string[]) => {
@@ -69,7 +69,7 @@ test("finds the same first match as JavaScript for patterns that mean the same i
         [first, first !== undefined],
       );
     }),
-    { numRuns: 2_000, seed: 1 },
+    { numRuns: 2_000 },
   );
 });
 
@@ -92,7 +92,7 @@ test("submatches are those of a backtracking engine", async () => {
       assert.equal(actual === undefined, expected === null);
       expected?.forEach((group, number) => assert.equal(actual?.[number], group));
     }),
-    { numRuns: 2000, seed: 1 },
+    { numRuns: 2000 },
   );
 });
 

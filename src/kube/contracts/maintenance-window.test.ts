@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { isWindowOpen, parseWindow } from "./maintenance-window.ts";
 
 test("a window is open exactly for its length after each of its starts", async () => {

@@ -1,6 +1,6 @@
 import { test } from "node:test";
 import assert from "node:assert/strict";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { parseExactJson } from "#lib/base/exact-json.ts";
 import { validYaml, invalidYaml } from "./cases.test-support.ts";
 import { parseYaml } from "./read.ts";

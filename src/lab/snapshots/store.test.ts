@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { mkdirSync, mkdtempDisposableSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { SnapshotStore } from "./store.ts";
 

@@ -1,7 +1,7 @@
 /** Fuzzes one connection with generated frames, interleaved with generated responses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { anyBytes, fuzzOptions, mutated, splitEvery } from "#lib/testing/fuzz.test-support.ts";
 import {
   begin,

@@ -5,7 +5,7 @@ import http2 from "node:http2";
 import type { Socket } from "node:net";
 import { duplexPair } from "node:stream";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { anyBytes, fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { clientMagic, complete, indexedField, ping, request } from "./client.test-support.ts";
 import { errorCodes, Http2Error } from "./error.ts";

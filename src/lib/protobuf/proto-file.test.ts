@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { ServiceDefinition } from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { ProtoFile } from "./proto-file.ts";
 import { parseProto } from "./proto-parser.ts";
 import type { Definitions } from "./proto-parser.ts";

@@ -1,7 +1,7 @@
 /** Compares the reader with a plain BigInt implementation on generated input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { anyBytes, fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { ProtobufError, readFields, WireReader, wireTypes } from "./reader.ts";
 import type { WireField } from "./reader.ts";

@@ -2,7 +2,7 @@
  * Derives a parser's fuzz inputs from valid ones. Small edits reach its error paths. Amplifiers repeat or nest a part
  * many times, which exposes recursion without a limit, quadratic time and excessive allocation.
  */
-import * as fc from "fast-check";
+import * as fc from "./fast-check.test-support.ts";
 
 export interface Grammar {
   /** Valid inputs. */

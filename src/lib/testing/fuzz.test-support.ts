@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "./fast-check.test-support.ts";
 import { editedInputs } from "./fuzz-edits.test-support.ts";
 import type { Grammar } from "./fuzz-edits.test-support.ts";
 
@@ -37,7 +37,7 @@ export function fuzzParsers(runs: number, targets: Readonly<Record<string, Targe
       // A timed run stops at its first failure, so that the input file keeps the cause.
       if (shareMs > 0 && unfinished > 0) return t.skip("an earlier parser failed");
       unfinished++;
-      const { numRuns, seed } = fuzzOptions(target.runs ?? runs);
+      const { numRuns } = fuzzOptions(target.runs ?? runs);
       for (const valid of target.seeds) await target.parse(valid.toString(), Buffer.from(valid));
       for (const input of target.regressions ?? []) await check(target, Buffer.from(input));
       const maxBytes = shareMs > 0 ? target.maxBytes : Math.min(target.maxBytes, maxBytesUntimed);
@@ -46,7 +46,7 @@ export function fuzzParsers(runs: number, targets: Readonly<Record<string, Targe
       let count = 0;
       const isDone = (): boolean => (shareMs > 0 ? performance.now() > endMs : count >= numRuns);
       while (!isDone())
-        for (const build of await fc.sample(inputs, { seed: seed + count, numRuns: batchSize })) {
+        for (const build of await fc.sample(inputs, { seed: fc.seed + count, numRuns: batchSize })) {
           if (isDone()) break;
           await check(target, build());
           count++;
@@ -94,12 +94,9 @@ function describe(input: Buffer): string {
   return `${input.length} bytes: ${JSON.stringify(text.slice(0, 600))}`;
 }
 
-/** A fixed seed keeps CI reproducible. FUZZ_RUNS and FUZZ_SEED select a longer or a different run. */
-export function fuzzOptions(defaultRuns: number): { numRuns: number; seed: number } {
-  return {
-    numRuns: Number(process.env["FUZZ_RUNS"] ?? defaultRuns),
-    seed: Number(process.env["FUZZ_SEED"] ?? 1),
-  };
+/** FUZZ_RUNS selects a longer run. */
+export function fuzzOptions(defaultRuns: number): { numRuns: number } {
+  return { numRuns: Number(process.env["FUZZ_RUNS"] ?? defaultRuns) };
 }
 
 /** Joins `count` distinct items with commas, for the input of a regression. */

@@ -1,7 +1,7 @@
 /** Tests which nodes answer for a node whose DNS server is down. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 
 import { networkConditions } from "#kube/contracts/conditions.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decode, encode } from "dns-packet";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { fuzzOptions, mutated } from "#lib/testing/fuzz.test-support.ts";
 import { optRecord, readQuery } from "./message.ts";
 import type { Query } from "./message.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decode, encode } from "dns-packet";
 import type { Packet } from "dns-packet";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { fuzzParsers } from "#lib/testing/fuzz.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { SeededRandom } from "#sim/seeded-random.ts";

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { chooseRanges } from "#cluster/state/ranges.ts";
 import { nthAddressInCidr } from "#kube/kinds/ip-families.ts";
 import { parseCidr } from "#kube/kinds/ip.ts";

@@ -1,7 +1,7 @@
 /** Plugs, declares, starts and stops in generated orders. The test itself knows which hardware has which number. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { hostDevicePrefix } from "#kube/kinds/node/host-device.ts";
 import type { HostDevice, HostDeviceSpec } from "#kube/kinds/node/host-device.ts";
 import { scanDevices } from "./host/scan.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { parse, stringify } from "yaml";
 import { formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
 import { withLabContext, withoutLabContexts } from "./lab-contexts.ts";

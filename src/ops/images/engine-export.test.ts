@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { tmpdir } from "node:os";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
 import { scanArchive } from "#node/kubelet/images/archive-file.ts";
 import { sha256 } from "#node/kubelet/images/docker-archive.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import { blockerOf, progressOf, pullPoliciesOf, restartAnnotation } from "./rollout.ts";
 import type { Workload } from "./rollout.ts";

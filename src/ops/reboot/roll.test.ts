@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as turn } from "node:timers/promises";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { drive } from "./driver.ts";
 import { describeReboot } from "./record.ts";
 import { Site } from "./site.test-support.ts";

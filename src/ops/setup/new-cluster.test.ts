@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { createTestCluster } from "#cluster/membership/management.test-support.ts";
 import { rangesOf } from "#cluster/state/range-overlaps.ts";
 import { overlapOf, rangeOf } from "#kube/kinds/ip-ranges.ts";

@@ -1,7 +1,7 @@
 /** Tests that a node can obtain and read certificates only for its own pods. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import {
   grant,
   issuedStatus,

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { configMap } from "#kube/kinds/core/config-map.ts";
 import { ObjectCodec } from "./entry.ts";
 import { ResourceCache } from "./resource-cache.ts";

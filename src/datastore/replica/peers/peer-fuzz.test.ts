@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { LeaseCall } from "#lib/backend/leases.ts";
 import type { Message, MessageType } from "#datastore/raft/types.ts";
@@ -197,7 +197,7 @@ test("every frame type round-trips", () => {
 });
 
 test("a truncated or mutated frame is decoded or rejected as malformed", async () => {
-  for (const [at, bytes] of encoded.entries()) {
+  for (const bytes of encoded) {
     await fc.assert(
       fc.property(mutations(bytes), (each) => {
         try {
@@ -206,7 +206,7 @@ test("a truncated or mutated frame is decoded or rejected as malformed", async (
           assert.ok(error instanceof MalformedError, String((error as Error).stack));
         }
       }),
-      { seed: at, numRuns: 300 },
+      { numRuns: 300 },
     );
   }
 });
@@ -243,7 +243,7 @@ test("a truncated or mutated hello is decoded or rejected as malformed", async (
         assert.ok(error instanceof MalformedError, String((error as Error).stack));
       }
     }),
-    { seed: 1, numRuns: 2000 },
+    { numRuns: 2000 },
   );
 });
 
@@ -277,8 +277,7 @@ for (const type of Object.keys(frames).filter((each) => each !== "raft")) {
     for (const frame of frames[type as Frame["type"]]) {
       // A valid admin call does change the membership.
       if (frame.type === "call" && frame.method === "admin") continue;
-      for (const bytes of await fc.sample(mutations(encodeFrame(frame)), { seed: 2, numRuns: 60 }))
-        inject(bytes);
+      for (const bytes of await fc.sample(mutations(encodeFrame(frame)), { numRuns: 60 })) inject(bytes);
       await world.run(20);
     }
     await world.run(2000);

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import type { RoleChange } from "./roles.ts";
 import { requiredStableMs } from "./role-candidates.ts";
 import { planRemoval, planRoles, desiredVoters } from "./roles.ts";

@@ -3,7 +3,7 @@ import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { requestForKey } from "#cluster/pki/signing.ts";
 import { stubErrors } from "#apiserver/server/certificates/signing-requests.ts";
 import { StatusError } from "#lib/base/errors.ts";

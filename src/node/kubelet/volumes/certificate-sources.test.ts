@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { statSync } from "node:fs";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { authorityPem } from "#lib/tls/hand-made.test-support.ts";
 import { TestNode } from "../certificates/node.test-support.ts";

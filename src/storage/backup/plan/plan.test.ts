@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import type { VolumeInfo } from "#storage/local/plan/calls.ts";
@@ -136,7 +136,7 @@ test("no plan overfills a node, or omits a volume that still fits", async () => 
       assert.equal(steps.length + problems.length, manifest.volumes.length);
       if (problems.length > 0 && !("node" in flags)) assert.ok(Math.max(...after) < 100);
     }),
-    { seed: 1, numRuns: 300 },
+    { numRuns: 300 },
   );
 });
 

@@ -1,7 +1,7 @@
 /** Checks that broken runs of the protocol trip its assertions, and that no input does. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as fc from "fast-check";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import type { ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import { commitOnly, reconcileCopy } from "./copy.ts";
 import { withInvariants } from "./invariants.ts";
@@ -111,7 +111,7 @@ test("no status and no state of a copy trips an assertion, even if they contradi
       for (let next = steps.next(); !next.done; next = steps.next(results[next.value.name]?.shift()))
         seen.add(next.value.name);
     }),
-    { seed: 1, numRuns: Number(process.env["FUZZ_RUNS"] ?? 10_000) },
+    { numRuns: Number(process.env["FUZZ_RUNS"] ?? 10_000) },
   );
   for (const name of ["attach", "connect", "arm", "disarm", "promote"]) assert.ok(seen.has(name), name);
 });
