@@ -19,7 +19,7 @@ const env = { ETCDCTL_API: "3" };
 
 describe("etcd compatibility", { skip }, () => {
   const directory = mkdtempSync("/tmp/trivet-e2e-etcd-");
-  const running: ApiNode[] = [];
+  const running: Pick<ApiNode, "stop">[] = [];
   after(async () => {
     for (const each of running) await each.stop();
     rmSync(directory, { recursive: true, force: true });

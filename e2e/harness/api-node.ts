@@ -3,18 +3,14 @@ import { spawn } from "node:child_process";
 import { launcher, waitFor } from "./harness.ts";
 
 export interface ApiNode {
+  log(): string;
   /** Stops the node gracefully. Does nothing if it has already exited. */
   stop(): Promise<void>;
 }
 
-export function serveApi(dataDir: string, ...flags: string[]): Promise<ApiNode> {
-  return serveApiWith(launcher, dataDir, ...flags);
-}
-
-/** Like `serveApi`, with the `trivet` executable of any release as `program`. */
-export async function serveApiWith(program: string, dataDir: string, ...flags: string[]): Promise<ApiNode> {
+export async function serveApi(dataDir: string, ...flags: string[]): Promise<ApiNode> {
   const child = spawn(
-    program,
+    launcher,
     ["serve", "--data-dir", dataDir, "--components", "api", "--port", "0", ...flags],
     { stdio: ["ignore", "pipe", "ignore"] },
   );
@@ -34,5 +30,5 @@ export async function serveApiWith(program: string, dataDir: string, ...flags: s
     await stop();
     throw error;
   }
-  return { stop };
+  return { log: () => log, stop };
 }
