@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { capabilities, ownCapability } from "./capability.ts";
-import { capabilityOfRelease, firstReleaseWith, oldReleases } from "./old-releases.ts";
+import { minimumCapability, ownCapability } from "./capability.ts";
+import { capabilityOfRelease, isTooOld, oldReleases, previousRelease } from "./old-releases.ts";
 import { version } from "./version.ts";
 
 const root = join(import.meta.dirname, "../../..");
@@ -14,8 +14,7 @@ test("every release in the changelog has a capability number, and none exceeds t
   const released = new Set(headings.map((match) => match[1]!));
   released.delete(seriesOf(version));
   assert.deepEqual(new Set(oldReleases.map((each) => seriesOf(each.version))), released);
-  const numbers = [...oldReleases.map((each) => each.capability), ...Object.values(capabilities)];
-  assert.ok(Math.max(...numbers) <= ownCapability);
+  assert.ok(oldReleases.every(({ capability }) => capability <= ownCapability));
 });
 
 test("patch releases and pre-releases share the number of their release", () => {
@@ -24,7 +23,12 @@ test("patch releases and pre-releases share the number of their release", () => 
     versions.map((each) => capabilityOfRelease(each)),
     [3, 3, 4, ownCapability, ownCapability, ownCapability],
   );
-  assert.equal(firstReleaseWith("keyRotation"), "0.4.0");
+});
+
+test("exactly the releases before the previous one are too old", () => {
+  assert.deepEqual(oldReleases.at(-1), { version: previousRelease.version, capability: minimumCapability });
+  const accepted = [...oldReleases.map((each) => each.version), version].filter((each) => !isTooOld(each));
+  assert.deepEqual(accepted, [previousRelease.version, version]);
 });
 
 /** These numbers only look like those of Trivet's old releases. */

@@ -1,6 +1,5 @@
-/** Derives the capability number of a release from its version. No other code compares a version with a known release. */
-import { capabilities, minimumCapability, ownCapability } from "./capability.ts";
-import type { Feature } from "./capability.ts";
+/** Lists the earlier releases, derives their capability numbers from their versions, and says which are too old. */
+import { minimumCapability, ownCapability } from "./capability.ts";
 import { version as ownVersion } from "./version.ts";
 
 /** Its PID files have no version. */
@@ -38,16 +37,6 @@ export function explainTooOld(node: string, version = `older than ${previousRele
     `(where a clone is already ahead, run "git checkout ${previousRelease.commit} && trivet restart"), or install ${ownVersion} ` +
     'and run "trivet stop" on all nodes, and then "trivet upgrade && trivet start" on each'
   );
-}
-
-/** For a release that is known only by its version, such as the target of an upgrade or a rollback. */
-export function releaseSupports(version: string, feature: Feature): boolean {
-  return capabilityOfRelease(version) >= capabilities[feature];
-}
-
-/** Names the oldest release with the feature, for messages. */
-export function firstReleaseWith(feature: Feature): string {
-  return oldReleases.find(({ capability }) => capability >= capabilities[feature])?.version ?? ownVersion;
 }
 
 function seriesOf(version: string): string {
