@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
 import { dockerCompose } from "../../scripts/test-programs/clients.ts";
-import { buildEarlierPackages } from "../install/packages/earlier-packages.ts";
+import { buildLastPackages } from "../install/packages/last-packages.ts";
 import { arm64Glibc, installedSystem, systems } from "../install/packages/systems.ts";
 
 if (process.getuid?.() !== 0) {
@@ -31,8 +31,8 @@ for (const system of systems) {
   console.log(`preparing the root file system for ${system} ...`);
   await installedSystem(system);
 }
-// Debian eventually drops the packages that earlier releases pin, which must not block `scripts/release test`.
-if (process.argv.some((file) => file.endsWith("earlier-releases.slow.ts"))) await buildEarlierPackages();
+// Debian eventually drops the packages that the last release pins, which must not block `scripts/release test`.
+if (process.argv.some((file) => file.endsWith("last-release.slow.ts"))) await buildLastPackages();
 execFileSync(
   process.execPath,
   [`${import.meta.dirname}/../../scripts/package.ts`, "--fetch", "--kind=image"],

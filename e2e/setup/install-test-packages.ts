@@ -11,7 +11,7 @@ import { downloadRegistryBinary, findRegistryBinary } from "#addons/registry/bin
 import { findExecutable, installPackages } from "#ops/service/preflight.ts";
 import { missingPackages } from "#ops/service/program-checks.ts";
 import { hasPythonClient } from "../harness/harness.ts";
-import { installEarlierDependencies } from "../ops/upgrade/releases.ts";
+import { installLastDependencies } from "../ops/upgrade/releases.ts";
 import {
   actionlint,
   clients,
@@ -58,7 +58,7 @@ const endToEndPackages = {
 };
 
 if (tier === "smoke") await installMissing(basicPackages);
-else await Promise.all([installFromDebian(), installFromCondaForge(), installEarlierDependencies()]);
+else await Promise.all([installFromDebian(), installFromCondaForge(), installLastDependencies()]);
 
 async function installMissing(packages: Record<string, string>, others: string[] = []): Promise<void> {
   const forTests = Object.entries(packages).flatMap(([program, name]) =>

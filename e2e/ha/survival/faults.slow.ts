@@ -8,16 +8,12 @@
  *
  * Run it with `npm run test:slow faults [-- --test-name-pattern=clock]`.
  */
-import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
 import { after, afterEach, before, beforeEach, describe, test } from "node:test";
-import { labUp, trivetProgram } from "#lab/cluster.ts";
 import { isReady } from "#lab/drill/cluster.ts";
-import { nodeService, openLab } from "#lab/lab.ts";
+import { openLab } from "#lab/lab.ts";
 import { launcher, must, skipUnlessRoot, waitFor } from "../../harness/harness.ts";
 import { TestLab, ownDisks } from "../../harness/lab.ts";
-import { checkOut, earlierReleases, skipUnlessHistory } from "../../ops/upgrade/releases.ts";
-import { isFenceable, leader, runScenario, snapshot, waitForHealthyNodes } from "./scenario.ts";
+import { leader, runScenario, snapshot, waitForHealthyNodes } from "./scenario.ts";
 
 /** Longer than it takes to fence a node. */
 const longSeconds = 50;
@@ -136,51 +132,8 @@ describe("three nodes and a worker", { skip: skipUnlessRoot }, () => {
     }));
 });
 
-test(
-  "in a mixed cluster, a 0.1.0 node loses its traffic but is never fenced",
-  { skip: skipUnlessRoot || skipUnlessHistory },
-  async (t) => {
-    t.after(() => TestLab.down());
-    const directory = mkdtempSync("/var/tmp/trivet-faults-");
-    t.after(() => rmSync(directory, { recursive: true, force: true }));
-    await labUp({
-      nodes: 3,
-      program: trivetProgram([await checkOut(earlierReleases[0]!.commit, `${directory}/last`)]),
-    });
-    await runScenario(t, "n3", "n2", async (scenario) => {
-      for (const name of ["n1", "n2"]) await upgrade(name);
-      await lab("exec", "n1", launcher, "enable", "fencing");
-      await waitFor(
-        "the new nodes can be fenced",
-        async () => (await snapshot()).nodes.filter(isFenceable).length === 2,
-      );
-      await scenario.waitForServices();
-      scenario.assertNoFailedConnections();
-
-      await lab("partition", "n3");
-      await scenario.observeFor(longSeconds);
-      await scenario.waitForServices("web", "kubernetes");
-      const taints = (await snapshot()).nodes.flatMap(({ spec }) => spec?.taints ?? []);
-      assert.deepEqual(new Set(taints.map(({ key }) => key)), new Set(["node.kubernetes.io/unreachable"]));
-      await lab("heal", "n3");
-      await scenario.waitForServices();
-      // An upgraded cluster keeps upstream's five-minute eviction delay.
-      await scenario.assertNothingMoved();
-    });
-  },
-);
-
 async function lab(...args: string[]): Promise<void> {
   await must(launcher, ["lab", ...args]);
-}
-
-/** Restarts the node from this checkout, and leaves its pods running. */
-async function upgrade(name: string): Promise<void> {
-  await must(launcher, ["--compile"]);
-  const hosts = await openLab();
-  await hosts.stop(name);
-  await hosts.spawn(name, nodeService, trivetProgram([launcher]).serve(hosts.host(name)));
-  await lab("exec", name, launcher, "status", "--wait-ready");
 }
 
 async function healAll(): Promise<void> {

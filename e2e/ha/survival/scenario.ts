@@ -31,7 +31,7 @@ export async function leader(): Promise<string> {
   );
 }
 
-export function isFenceable(node: Node): boolean {
+function isFenceable(node: Node): boolean {
   return isReady(node) && !node.spec?.taints?.length && conditionOf(node, "FencingReady")?.status === "True";
 }
 

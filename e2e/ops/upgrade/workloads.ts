@@ -1,5 +1,5 @@
 /** Starts and inspects the pods that an upgrade must not restart. */
-import type { Pod } from "#node/kubelet/types.ts";
+import { daemonSets, pods } from "#kube/kinds/resources.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import type { Kubectl } from "../../harness/harness.ts";
 
@@ -7,8 +7,8 @@ export async function startPodOnEachNode(kubectl: Kubectl, name = "bystander"): 
   const labels = { app: name };
   const template = { metadata: { labels }, spec: { containers: [{ name, image: demoImage }] } };
   const spec = { selector: { matchLabels: labels }, template };
-  await kubectl.apply({ apiVersion: "apps/v1", kind: "DaemonSet", metadata: { name }, spec });
-  await kubectl.ok(["rollout", "status", `daemonset/${name}`, "--timeout=180s"]);
+  await kubectl.api.apply({ apiVersion: "apps/v1", kind: "DaemonSet", metadata: { name }, spec });
+  await kubectl.api.waitForRollout(daemonSets, name);
 }
 
 /**
@@ -30,8 +30,8 @@ export async function startPodWithVolumes(
     const metadata = { name: kind.toLowerCase() };
     const volume = { ...shared, capacity: size, nodeAffinity, [kind]: { path: `${directory}/${kind}` } };
     const claim = { ...shared, resources: { requests: size }, volumeName: metadata.name };
-    await kubectl.apply({ apiVersion: "v1", kind: "PersistentVolume", metadata, spec: volume });
-    await kubectl.apply({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec: claim });
+    await kubectl.api.apply({ apiVersion: "v1", kind: "PersistentVolume", metadata, spec: volume });
+    await kubectl.api.apply({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata, spec: claim });
   }
   const names = ["local", "hostpath"];
   const container = {
@@ -46,18 +46,18 @@ export async function startPodWithVolumes(
   };
   const claims = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
   const metadata = { name: "keeper", labels: { app: "keeper" } };
-  await kubectl.apply({
+  await kubectl.api.apply({
     apiVersion: "v1",
     kind: "Pod",
     metadata,
     spec: { nodeName, containers: [container], volumes: [...claims, { name: "scratch", emptyDir: {} }] },
   });
-  await kubectl.ok(["wait", "--for=condition=Ready", "pod/keeper", "--timeout=180s"]);
+  await kubectl.api.waitForReadyPod("keeper");
 }
 
 /** Returns one line for each container of these pods, with its ID and last termination state. */
 export async function describeContainers(kubectl: Kubectl): Promise<string[]> {
-  const { items } = await kubectl.json<{ items: Pod[] }>(["get", "pods", "-l", "app in (bystander,keeper)"]);
+  const items = await kubectl.api.list(pods, { labelSelector: "app in (bystander,keeper)" });
   return items.flatMap(({ metadata, spec, status }) =>
     (status?.containerStatuses ?? []).map(
       ({ containerID, lastState }) =>
