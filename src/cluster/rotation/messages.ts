@@ -28,8 +28,8 @@ export const rotationStatusSchema = v.object({
   /** The cluster's other secrets, which the phase `rekey` replaces in this order. */
   secrets: v.array(v.object({ name: v.string(), isReplaced: v.boolean() })),
   error: v.optional(v.string()),
-  /** Why no rotation can start. A blocker with a `node` ends if that node is removed. */
-  blockers: v.array(v.object({ node: v.optional(v.string()), message: v.string() })),
+  /** Why no rotation can start. A blocker ends if its node is removed. */
+  blockers: v.array(v.object({ node: v.string(), message: v.string() })),
 });
 export type RotationStatus = v.InferOutput<typeof rotationStatusSchema>;
 

@@ -199,16 +199,14 @@ test("calls outlast restarts and retired certificates, but not a refusal", async
   );
 });
 
-test("unreported and revertible nodes are blockers, unless they are being locked out", () => {
+test("an unreported node and a running upgrade are blockers, unless their node is being locked out", () => {
   const blockers = ["new", "lost"].map((node) => ({ node, message: `${node} has no report` }));
-  const releases = [
-    { name: "on-trial", previous: "a" },
-    { name: "lost", previous: "a" },
-    { name: "current" },
-  ];
-  assert.match(
-    selectBlockers({ blockers }, releases, "lost").join("\n"),
-    /^new has no report\n.*"on-trial" can still roll back.*$/,
+  const during = (node: string, isRunning: boolean) =>
+    selectBlockers({ blockers }, { node, isRunning }, "lost");
+  assert.match(during("n1", true).join(), /^an upgrade is running/);
+  assert.deepEqual(
+    [during("lost", true), during("n1", false)],
+    [["new has no report"], ["new has no report"]],
   );
 });
 

@@ -51,7 +51,7 @@ export async function planKeyRotation(
   const [blockers, tokens] = await retryWhileUnavailable(
     () =>
       Promise.all([
-        satisfies(status.position, goal) ? [] : findBlockers(dataDir, status, plan.nodeToRemove, report),
+        satisfies(status.position, goal) ? [] : findBlockers(dataDir, status, plan.nodeToRemove),
         listSharedTokens(dataDir),
       ]),
     timeoutMs,
