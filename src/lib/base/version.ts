@@ -6,8 +6,8 @@ export const version = "0.6.0";
 /** The Kubernetes minor version that Trivet serves. CONTRIBUTING.md describes how to raise it. */
 export const kubernetesMinorVersion = "1.37";
 
-/** The oldest Kubernetes version that other nodes may serve during an upgrade. CI tests it with the first release. */
-export const kubernetesMin = "1.32";
+/** The oldest Kubernetes version that other nodes may serve during an upgrade. It is that of the previous release. */
+export const kubernetesMin = "1.37";
 
 /** The Kubernetes release whose API Trivet implements, with Trivet's version as build metadata. */
 export const kubernetesVersion = `v${kubernetesMinorVersion}.0+trivet.${version}`;
