@@ -43,8 +43,6 @@ export const clusterSettingsSchema = v.object({
   wireguard: v.exactOptional(v.literal(true)),
   /** The default of the node setting `host-layout`. If absent, it is "private". */
   hostLayout: v.exactOptional(v.picklist(["standard", "private"])),
-  /** Set if upgrades need a signature from a configured release source too. */
-  signedReleases: v.exactOptional(v.literal(true)),
 });
 export type ClusterSettings = v.InferOutput<typeof clusterSettingsSchema>;
 

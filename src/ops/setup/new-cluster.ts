@@ -22,7 +22,6 @@ export function newClusterSettings(values: Settings, address: string, host?: Hos
     ...chooseRanges(values, address, rate && ((range) => rate({ ...range, isExternal: false }))),
     voters: values.voters ?? settings.voters.default,
     hostLayout: values["host-layout"] ?? "standard",
-    signedReleases: true,
     ...(values.cni === "none" && { cni: "none" }),
     ...(values["service-proxy"] === "none" && { serviceProxy: "none" }),
     ...(values.wireguard === true && { wireguard: true }),
