@@ -1,7 +1,7 @@
 /** Implements `trivet settings list`, `get`, `set` and `unset`. */
 import { retentionMs } from "#kube/contracts/cluster-settings.ts";
 import { findSetting, liveSettings, planChanges, readClusterState } from "#ops/setup/live/settings.ts";
-import type { LiveSetting, SettingChange } from "#ops/setup/live/settings.ts";
+import type { LiveSetting } from "#ops/setup/live/settings.ts";
 import { readLastSetting } from "#ops/undo/journal/last-setting.ts";
 import { journalDirectory } from "#ops/undo/journal/segments.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
@@ -70,7 +70,11 @@ async function changeAndPrint(
   values: ReadonlyMap<LiveSetting, string | undefined>,
   flags: ChangeFlags,
 ): Promise<void> {
-  for (const change of await planAndConfirm(context, values, flags)) {
+  const warn = (text: string): void => context.progress.line(text);
+  const changes = await planChanges(await readClusterState(flags.dataDir), values, warn);
+  const retention = changes.find(({ name }) => name === "undo-history")?.to;
+  if (retention !== undefined) await confirmUndoHistory(context, retention, flags);
+  for (const change of changes) {
     const { name, from, to } = change;
     if (!flags.dryRun) await change.apply();
     context.print(printable([`${name}: ${from === to ? `${to} (unchanged)` : `${from} -> ${to}`}`]));
@@ -80,22 +84,9 @@ async function changeAndPrint(
   if (flags.dryRun) context.print("nothing was changed (--dry-run)");
 }
 
-async function planAndConfirm(
-  { progress }: CommandContext,
-  values: ReadonlyMap<LiveSetting, string | undefined>,
-  flags: ChangeFlags,
-): Promise<SettingChange[]> {
-  const changes = await planChanges(await readClusterState(flags.dataDir), values, (text) =>
-    progress.line(text),
-  );
-  const retention = changes.find(({ name }) => name === "undo-history")?.to;
-  if (retention !== undefined) await confirmUndoHistory({ progress }, retention, flags);
-  return changes;
-}
-
 /** Asks before a retention that discards history. The journal knows its retention even if the key is lost. */
 async function confirmUndoHistory(
-  { progress }: Pick<CommandContext, "progress">,
+  { progress }: CommandContext,
   retention: string,
   { dataDir, dryRun, yes }: ChangeFlags,
 ): Promise<void> {

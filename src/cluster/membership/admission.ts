@@ -12,7 +12,8 @@ import { epochOf } from "#datastore/replica/peers/revocations.ts";
 import type { JoinGrant } from "#datastore/replica/types.ts";
 import type { AddressDirectory } from "./address-claims.ts";
 import { claimAddress, releaseAddress } from "./address-claims.ts";
-import { signAgentCertificate } from "#cluster/pki/agent-certificates.ts";
+import { agentCertificateOf } from "#cluster/pki/agent-certificates.ts";
+import { signRequest } from "#cluster/pki/certificates.ts";
 import type { ClusterSettings } from "#cluster/state/identity.ts";
 import { bindNodeName, holderOf, memberGroupOf, readCredential } from "#cluster/pki/node-credentials.ts";
 import type { Holder } from "#cluster/pki/node-credentials.ts";
@@ -24,7 +25,7 @@ import { requirePrimaryFamily } from "#cluster/state/ranges.ts";
 import type { HostDirectory } from "#cluster/state/reserved-hosts.ts";
 import { allowedWorkerHosts } from "#cluster/state/reserved-hosts.ts";
 import type { NodeRole } from "#cluster/state/token.ts";
-import { signWitnessCertificate } from "#cluster/pki/witness-certificates.ts";
+import { witnessCertificateOf } from "#cluster/pki/witness-certificates.ts";
 import { recordMachines } from "#cluster/pki/machine-records.ts";
 import { nextEpoch } from "#cluster/pki/machines.ts";
 import { writeReport } from "#cluster/rotation/records.ts";
@@ -114,7 +115,6 @@ async function admitAsRole(
   const endpoints = await options.nodes.apiEndpoints();
   const { name, address, certificateRequest = "" } = request;
   const { epoch, bind } = await prepareBinding(options, request);
-  const signingRequest = { address, certificateRequest, epoch };
   if (request.role === "worker") {
     // An address that a dead node still holds is omitted, not rejected, because nodes are identified by name.
     const hosts = await allowedWorkerHosts(options, name, address);
@@ -123,10 +123,10 @@ async function admitAsRole(
         "Forbidden",
         `"${name}" is a name of the API server, a Service or another node: choose another with --name`,
       );
-    const agentCertificate = await signAgentCertificate(
+    const agentCertificate = await signRequest(
       authorities.cluster,
-      name,
-      { hosts, certificateRequest },
+      certificateRequest,
+      agentCertificateOf(name, hosts),
       options.nowMs(),
     );
     await bind(holderOf(agentCertificate));
@@ -142,7 +142,12 @@ async function admitAsRole(
   // Sign before adding the member, so that an invalid request leaves no member behind.
   const peerCertificate =
     request.role === "witness"
-      ? await signWitnessCertificate(authorities.peer, name, signingRequest, options.nowMs())
+      ? await signRequest(
+          authorities.peer,
+          certificateRequest,
+          witnessCertificateOf(name, address, epoch),
+          options.nowMs(),
+        )
       : undefined;
   const grant = await options.membership.add({
     name,

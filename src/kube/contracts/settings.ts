@@ -15,6 +15,3 @@ export const enabledValue = "enabled";
 
 /** On kube-public/cluster-info: the SHA-256 of the kubeconfig that Trivet last wrote there. */
 export const publishedDigestAnnotation = "trivet.dev/published-digest";
-
-/** The Lease that exists from the start of an upgrade or downgrade until it has finished or rolled back. */
-export const upgradeLeaseName = "trivet-upgrade";

@@ -1,15 +1,14 @@
 /** Finishes a node's and the cluster's migrations in the background, once no rollback is possible. */
 import { existsSync } from "node:fs";
-import * as v from "valibot";
 import { nodePaths } from "#cluster/state/paths.ts";
 import type { ReplicaHandle } from "#datastore/replica/types.ts";
+import { releaseOfServer } from "#kube/client/server-release.ts";
 import type { ApiClient, Client } from "#kube/client/types.ts";
 import { mayRollBackAnnotation } from "#kube/contracts/rollback.ts";
 import { nodes } from "#kube/kinds/resources.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { backoffMs } from "#lib/base/backoff.ts";
-import { validate } from "#lib/base/validate.ts";
 import { parseKubeletVersion, version } from "#lib/base/version.ts";
 import { compareVersions } from "#release/versions.ts";
 import type { NodeContext } from "../components/context.ts";
@@ -63,9 +62,7 @@ export async function findNodeBlocker(
 
 /** For a worker. */
 export async function findServerBlocker(client: Pick<ApiClient, "getPath">): Promise<string | undefined> {
-  const schema = v.object({ gitVersion: v.string() });
-  const { gitVersion } = validate(schema, await client.getPath("/version"), "the API server's version");
-  const release = parseKubeletVersion(gitVersion)?.version;
+  const release = releaseOfServer(await client.getPath("/version"));
   const isCurrent = release !== undefined && compareVersions(release, version) >= 0;
-  return isCurrent ? undefined : `the API server runs ${gitVersion}`;
+  return isCurrent ? undefined : `the API server runs ${release ?? "an unknown release"}`;
 }

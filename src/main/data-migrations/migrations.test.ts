@@ -89,7 +89,7 @@ test("the cluster waits for each node that runs an earlier release or can return
 
 test("a worker waits for its API server's release", async () => {
   const blocker = (gitVersion: string) => findServerBlocker({ getPath: async () => ({ gitVersion }) });
-  assert.equal(await blocker(previousVersion), `the API server runs ${previousVersion}`);
+  assert.equal(await blocker(previousVersion), "the API server runs 0.5.0");
   assert.equal(await blocker(kubernetesVersion), undefined);
 });
 

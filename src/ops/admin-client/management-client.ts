@@ -26,6 +26,13 @@ export function isUnknownRoute(error: unknown): boolean {
   return error instanceof StatusError && error.code === 404;
 }
 
+/** A `catch` handler for the request of a route that a node installs late in its start. */
+export function explainUnknownRoute(cause: unknown): never {
+  throw isUnknownRoute(cause)
+    ? new Error('the node is still starting: see "trivet status"', { cause })
+    : cause;
+}
+
 /**
  * Sends one request. Rejects with NotRunningError if no API server responds, and otherwise with the server's
  * StatusError.

@@ -11,7 +11,7 @@ import type { PolicyResponse } from "./route.ts";
 import type { BackupSettings } from "./settings.ts";
 import { policyChanges, resolvePolicy } from "./settings.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { callManagement, isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
+import { callManagement, explainUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
 import { requireControlPlane, withAdminClient } from "#ops/admin-client/node-access.ts";
 import { backupStatusSchema } from "#ops/status/node-status.ts";
 import { activePolicySchema } from "./state.ts";
@@ -50,12 +50,7 @@ export async function readPolicy(dataDir: string): Promise<PolicyResponse> {
   requireControlPlane(dataDir);
   if (readIdentity(dataDir)?.settings.datastore !== undefined)
     throw new Error('the datastore is an external etcd: back it up with "etcdctl snapshot save"');
-  try {
-    return await queryManagement(policyResponse, dataDir, "GET", routeName);
-  } catch (cause) {
-    if (!isUnknownRoute(cause)) throw cause;
-    throw new Error('the node is still starting: see "trivet status"', { cause });
-  }
+  return queryManagement(policyResponse, dataDir, "GET", routeName).catch(explainUnknownRoute);
 }
 
 /** Makes a relative directory from the command line absolute. Anything that looks like a URL is left unchanged. */

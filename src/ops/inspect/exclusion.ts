@@ -7,8 +7,7 @@ import { epochPath } from "#cluster/membership/epoch-route.ts";
 import { readIssuedKeys } from "#cluster/pki/issued-keys.ts";
 import type { IssuedRole } from "#cluster/pki/issued-keys.ts";
 import { readTrust } from "#cluster/pki/key-state.ts";
-import { sendCheckIn } from "#cluster/rotation/check-in/client.ts";
-import { callServer, RefusedError } from "#cluster/rotation/check-in/exchange.ts";
+import { callServer, RefusedError, sendCheckIn } from "#cluster/rotation/check-in/client.ts";
 import { deliverySchema } from "#cluster/rotation/messages.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { equalJson } from "#lib/base/json.ts";
@@ -44,11 +43,7 @@ async function askServer(
   const post = async (path: string): Promise<Uint8Array> =>
     (await callServer(endpoint, { path, ca: bundles.cluster, servername: "kubernetes", signal }, { node }))
       .body;
-  const { epoch = 0 } = parseJson(
-    v.object({ epoch: v.optional(v.number()) }),
-    await post(epochPath),
-    endpoint,
-  );
+  const { epoch } = parseJson(v.object({ epoch: v.number() }), await post(epochPath), endpoint);
   if (epoch > ownEpoch) return removed;
   const delivery = parseJson(deliverySchema, await post("/trivet/v1/keys/box"), endpoint);
   return delivery.position.generation > position.generation && delivery.box === undefined

@@ -15,15 +15,12 @@ import type { HistorySource } from "#ops/undo/plan-inputs.ts";
 import type { BackupInput, PassphraseFlags } from "#ops/backup/backup-file.ts";
 import { fileInput, namedError } from "#ops/backup/backup-file.ts";
 import { loadDataKeys, readNodeJournal } from "./decryption-keys.ts";
-import { callManagement, isUnknownRoute } from "#ops/admin-client/management-client.ts";
+import { callManagement, explainUnknownRoute } from "#ops/admin-client/management-client.ts";
 import { withNamedBackup } from "#ops/backup/catalog.ts";
 
 /** Returns the journal, including every write acknowledged before this call, or undefined if undo history is off. */
 export async function currentJournal(dataDir: string, afterRevision?: number): Promise<Journal | undefined> {
-  await callManagement(dataDir, "POST", "undo-history").catch((error: unknown) => {
-    if (!isUnknownRoute(error)) throw error;
-    throw new Error('the node is still starting: see "trivet status"');
-  });
+  await callManagement(dataDir, "POST", "undo-history").catch(explainUnknownRoute);
   return readNodeJournal(dataDir, afterRevision);
 }
 

@@ -1,8 +1,7 @@
 /** Decides whether a rolling reboot may start, and which nodes it covers. */
 import type { Health } from "#ops/upgrade/health.ts";
 import { quorumRisk } from "#ops/upgrade/health.ts";
-import { rotationRisk } from "#ops/upgrade/key-rotation.ts";
-import { readinessProblem, sortForUpgrade } from "#ops/upgrade/plan.ts";
+import { readinessProblem, rotationRisk, sortForUpgrade } from "#ops/upgrade/plan.ts";
 import type { NodeFacts } from "#ops/upgrade/steps.ts";
 import { infrastructureProblem, unhealthyIn } from "./gates.ts";
 import type { Reboot } from "./record.ts";

@@ -5,13 +5,13 @@
 import * as v from "valibot";
 import type { Schema } from "#lib/base/validate.ts";
 import type { PageResult } from "#apiserver/encryption/rewrite.ts";
-import { isUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
+import { explainUnknownRoute, queryManagement } from "#ops/admin-client/management-client.ts";
 import { requireControlPlane } from "#ops/admin-client/node-access.ts";
 import { retryTransient } from "./apply.ts";
 
 const callTimeoutMs = 300_000;
 
-/** Allows time for a leader election, key distribution to other nodes, and a storage format upgrade. */
+/** Allows time for a leader election, and for key distribution to other nodes. */
 const retryTimeoutMs = 15_000;
 
 const statusSchema = v.object({
@@ -59,12 +59,7 @@ async function call<T>(
   action: string,
 ): Promise<T> {
   requireControlPlane(dataDir);
-  try {
-    return await retryTransient(retryTimeoutMs, () =>
-      queryManagement(schema, dataDir, method, `encryption${action}`, undefined, callTimeoutMs),
-    );
-  } catch (cause) {
-    if (!isUnknownRoute(cause)) throw cause;
-    throw new Error('the node is still starting: see "trivet status"', { cause });
-  }
+  return retryTransient(retryTimeoutMs, () =>
+    queryManagement(schema, dataDir, method, `encryption${action}`, undefined, callTimeoutMs),
+  ).catch(explainUnknownRoute);
 }

@@ -6,7 +6,7 @@ import { ignoreReasons, StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { sleep } from "#lib/async/wait.ts";
 import type { Client } from "#kube/client/types.ts";
-import { settingsNamespace as namespace, upgradeLeaseName as name } from "#kube/contracts/settings.ts";
+import { settingsNamespace as namespace } from "#kube/contracts/settings.ts";
 import { leases } from "#kube/kinds/resources.ts";
 import type { Lease } from "#kube/kinds/types/coordination-v1.d.ts";
 import { microTimestamp } from "#kube/kinds/time.ts";
@@ -24,6 +24,7 @@ export interface UpgradeRecord {
 /** The state in which a command leaves the nodes: unchanged, partway through an upgrade, or finalized ("settled"). */
 export type NodesState = "untouched" | "unfinished" | "settled";
 
+const name = "trivet-upgrade";
 const prefix = "upgrade.trivet.dev/";
 const leaseDurationMs = 15_000;
 const renewIntervalMs = 2_000;

@@ -7,7 +7,6 @@ import { kubernetesMin } from "#lib/base/version.ts";
 import { compareVersions, minorOf } from "#release/versions.ts";
 import { quorumRisk } from "./health.ts";
 import type { Health } from "./health.ts";
-import { rotationRisk } from "./key-rotation.ts";
 import type { Findings, NodeFacts, Target } from "./steps.ts";
 
 export interface UpgradeInputs {
@@ -91,6 +90,13 @@ export function describeRisks(risks: readonly string[]): string {
 
 export function readinessProblem({ name, notReadyReason }: NodeFacts): string | undefined {
   return notReadyReason === undefined ? undefined : `${name} is not Ready: ${notReadyReason}`;
+}
+
+/** This can be forced, because a stuck rotation may need a newer release. */
+export function rotationRisk({ keys }: NodeFacts): string | undefined {
+  return keys?.isRotating
+    ? 'the cluster is rotating its keys: "trivet rotate-keys --dry-run" shows whether it has finished'
+    : undefined;
 }
 
 function checkAge(node: NodeFacts, version: string): string | undefined {

@@ -214,7 +214,7 @@ test("light load sets no timer", async (t) => {
   );
 });
 
-test("an upgraded cluster uses the max-in-flight limits until it enables flow control", async (t) => {
+test("the max-in-flight limits apply until flow control is enabled", async (t) => {
   const { send, submit, advance, limitAnn } = await start(t, false);
   await limitAnn();
   const held = Array.from({ length: 400 }, () => submit("ann", objectPath, { work: () => never }));

@@ -2,15 +2,17 @@
 import { createPublicKey, generateKeyPairSync, hash, X509Certificate } from "node:crypto";
 import { succeeds } from "#cluster/pki/authorities.ts";
 import { keyMatchesCertificate } from "#cluster/pki/certificates.ts";
-import type { IssuedKeys } from "#cluster/pki/issued-keys.ts";
+import type { IssuedKeys, IssuedRole } from "#cluster/pki/issued-keys.ts";
 import { keyHashOf } from "#cluster/pki/node-credentials.ts";
 import { isBefore } from "#cluster/pki/phases.ts";
+import { failureSchema } from "#cluster/state/management-route.ts";
 import { firstToSucceed } from "#lib/async/staggered.ts";
 import { errorMessage } from "#lib/base/errors.ts";
+import { splitHostPort } from "#lib/base/host-port.ts";
 import { equalJson } from "#lib/base/json.ts";
 import { parseJson, tryParseJson } from "#lib/base/validate.ts";
-import { callServer, responseError } from "./exchange.ts";
-import type { CheckIn, CheckInResult } from "./exchange.ts";
+import { openRequest, send } from "#lib/http/request.ts";
+import type { BufferedResponse, RequestOptions } from "#lib/http/request.ts";
 import {
   envelopeSchema,
   isSignedBy,
@@ -22,7 +24,31 @@ import {
 import type { CheckInRequest, Grant } from "./messages.ts";
 import { checkInPath } from "./route.ts";
 
+interface CheckIn {
+  role: IssuedRole;
+  address: string;
+  keys: IssuedKeys;
+  force: boolean;
+  /** Why the node has failed to install `keys`. */
+  error?: string | undefined;
+  signal: AbortSignal;
+}
+
+interface CheckInResult {
+  /** An unconfirmed check-in must be repeated. See `Grant.isConfirmed`. */
+  status: "confirmed" | "unconfirmed" | "revoked";
+  endpoint: string;
+  /** The keys to use from now on. */
+  keys: IssuedKeys;
+}
+
+/** The server does not know the node or its CA, so a retry is unlikely to help. */
+export class RefusedError extends Error {
+  override name = "RefusedError";
+}
+
 const headStartMs = 1000;
+const limits = { timeoutMs: 15_000, maxBytes: 1024 * 1024 };
 
 /**
  * Returns the first result that is confirmed or changes the keys. A server without a quorum may have been removed, so the
@@ -95,4 +121,25 @@ function withGrant(keys: IssuedKeys, grant: Grant, nextKey: string): IssuedKeys 
     signature: signed("next key", keyHashOf(createPublicKey(key)), keys.tls.key).signature,
   };
   return { ...next, isRegistered: false, formerKeys: [former, ...keys.formerKeys].slice(0, maxFormerKeys) };
+}
+
+/** Sends a POST on a new connection. */
+export function callServer(
+  endpoint: string,
+  options: RequestOptions,
+  body: object,
+): Promise<BufferedResponse> {
+  const request = openRequest({
+    ...splitHostPort(endpoint),
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    agent: false,
+    ...options,
+  });
+  return send(request, { body: JSON.stringify(body), ...limits });
+}
+
+function responseError({ status, body }: BufferedResponse): Error {
+  const message = tryParseJson(failureSchema, body)?.message ?? `HTTP status ${status}`;
+  return status === 401 || status === 404 ? new RefusedError(message) : new Error(message);
 }

@@ -37,7 +37,7 @@ export interface ClusterState {
   data: ConfigData;
 }
 
-export interface SettingChange {
+interface SettingChange {
   name: string;
   from: string;
   to: string;
