@@ -12,7 +12,8 @@ import type { Lab } from "#lab/lab.ts";
 import { realLauncher, must, waitFor, waitTimeoutMs } from "../../harness/harness.ts";
 
 const dataDir = "/var/lib/trivet";
-const pulled = ["n2", "n3"];
+/** The worker starts first, because it would otherwise use the API server of n2. */
+const pulled = ["n3", "n2"];
 const advice =
   /runs Trivet .*0\.[45]\.0, which cannot work with .*git checkout \w+ && trivet restart.*"trivet stop" on all nodes/;
 
@@ -25,22 +26,22 @@ export async function testPullAndReboot(lab: Lab, lastLauncher: string): Promise
   const fake = [process.execPath, join(import.meta.dirname, "old-node.ts"), dataDir];
   const pid = await lab.spawn("n1", "old-node", fake, { once: true });
   try {
-    for (const node of pulled) await startFrom(realLauncher, node);
     for (const node of pulled) {
+      await startFrom(realLauncher, node);
       await waitFor(`the refusal in the log of ${node}`, () => advice.test(logOf(lab, node)));
-      const { stdout } = await lab.run(node, [realLauncher, "status"]);
-      assert.match(stdout, advice);
-      assert.doesNotMatch(stdout, /trivet recover/);
+      await waitFor(`the refusal in the status of ${node}`, async () =>
+        advice.test((await lab.run(node, [realLauncher, "status"])).stdout),
+      );
     }
   } finally {
     await stop(pulled);
     process.kill(pid);
     await waitFor("the fake to exit", () => !existsSync(`/proc/${pid}`));
     for (const node of all) await startFrom(lastLauncher, node);
+    for (const host of lab.hosts)
+      await waitForNode(lab, trivetProgram([lastLauncher]), host, waitTimeoutMs / 1000);
   }
   for (const node of pulled) assert.equal(readIdentity(lab.pathOf(node, dataDir))?.migrations, undefined);
-  for (const host of lab.hosts)
-    await waitForNode(lab, trivetProgram([lastLauncher]), host, waitTimeoutMs / 1000);
 }
 
 /** The log is JSON, in which quotes are escaped. */

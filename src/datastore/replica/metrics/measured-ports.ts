@@ -104,6 +104,7 @@ function measuredTransport(transport: PeerTransport, meter: ReplicaMeter): PeerT
     },
     setPeers: (peers) => transport.setPeers(peers),
     isConnected: (to) => transport.isConnected(to),
+    isTooOld: (peer) => transport.isTooOld?.(peer) === true,
     send(to, channel, frame) {
       const queued = transport.send(to, channel, frame);
       if (queued) countSent(to, frame);
