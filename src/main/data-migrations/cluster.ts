@@ -28,7 +28,7 @@ export const clusterMigrations: readonly DataMigration<ClusterMigrationContext, 
     name: "bind the role of replicated storage to Trivet's nodes",
     stage: "final",
     run: async ({ client }) =>
-      (await import("#storage/replication/plan/binding-migration.ts")).bindRoleToOwnNodes(client),
+      (await import("#storage/replication/binding-migration.ts")).bindRoleToOwnNodes(client),
   },
   {
     name: "take the permission to write Endpoints from the edit role",

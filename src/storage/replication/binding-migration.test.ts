@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { clusterRoleBindings, clusterRoles } from "#kube/kinds/resources.ts";
 import { bindRoleToOwnNodes } from "./binding-migration.ts";
-import { roleName } from "./setup.ts";
+import { roleName } from "./plan/setup.ts";
 
 test("a role that is bound to all of system:nodes is bound to Trivet's nodes only", async () => {
   const api = new TestApi();

@@ -3,7 +3,7 @@ import type { Client } from "#kube/client/types.ts";
 import { trivetNodesGroup } from "#kube/contracts/node-identity.ts";
 import { clusterRoleBindings } from "#kube/kinds/resources.ts";
 import { ignoreReasons } from "#lib/base/errors.ts";
-import { roleName } from "./setup.ts";
+import { roleName } from "./plan/setup.ts";
 
 export async function bindRoleToOwnNodes(client: Client): Promise<void> {
   const binding = await client.get(clusterRoleBindings, undefined, roleName).catch(ignoreReasons("NotFound"));
