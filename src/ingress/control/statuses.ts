@@ -17,8 +17,9 @@ export function statusController(plans: PlanSource): Controller {
   const matched = new WeakMap<KubeObject, Status>();
 
   function isOutdated(report: Report, live: KubeObject | undefined, now: string): boolean {
-    if (live === undefined) return false;
-    if (!equalJson(matched.get(live), report.status) && nextStatus(report, live, now)) return true;
+    const known = live && matched.get(live);
+    if (live === undefined || known === report.status) return false;
+    if (!equalJson(known, report.status) && nextStatus(report, live, now)) return true;
     // The next plan probably reuses this status object, which then matches by identity.
     matched.set(live, report.status);
     return false;
