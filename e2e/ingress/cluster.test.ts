@@ -6,23 +6,49 @@ import assert from "node:assert/strict";
 import { cpSync, existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { setTimeout as delay } from "node:timers/promises";
 import { providedRoot } from "#ingress/node/installation.ts";
 import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
+import type { Ingress } from "#ingress/plan/view.ts";
+import type { KubeObject, Resource } from "#kube/kinds/object.ts";
+import { customResourceDefinitions, ingresses, services } from "#kube/kinds/resources.ts";
 import { ingressPrograms } from "../../scripts/test-programs/ingress.ts";
 import { loadBalancerService, fetchPage, webPod } from "../network/addresses/web.ts";
 import { launchBrowser, skipUnlessBrowser } from "../dashboard/browser.ts";
-import { must, run, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { must, skipUnlessRoot, waitFor } from "../harness/harness.ts";
+import { sendRequest } from "./clients.ts";
 import { filter, gateway, route, rule } from "./scenarios.ts";
 import { skipUnlessNginx } from "./stage.ts";
 import { TestLab } from "../harness/lab.ts";
 
-async function statusAt(address: string, url = "http://demo.test"): Promise<string> {
-  const flags = ["-sk", "--noproxy", "*", "-m5", "-o/dev/null", "-w%{http_code}/%{http_version}"];
-  return (await run("curl", [...flags, "--connect-to", `::${address}:`, url])).stdout;
+const gateways: Resource = {
+  group: gatewayGroup,
+  version: "v1",
+  plural: "gateways",
+  kind: "Gateway",
+  namespaced: true,
+};
+
+/** Returns 0 if there is no response. */
+async function statusAt(address: string, hostname = "demo.test"): Promise<number> {
+  const options = { host: address, localAddress: undefined, signal: AbortSignal.timeout(5000) };
+  return (await sendRequest(`${hostname}/`, options)).status;
 }
 
 async function forwardedAt(address: string): Promise<string> {
   return (await fetchPage(address, 80, undefined, "/cgi-bin/forwarded")).trim();
+}
+
+function publishedBy({ status }: Ingress): string {
+  return (status?.loadBalancer?.ingress ?? []).map(({ ip }) => ip).join();
+}
+
+function addressOf({ status }: KubeObject): string | undefined {
+  return (
+    (status as { addresses?: { value: string }[] } | undefined)?.addresses
+      ?.map(({ value }) => value)
+      .join() || undefined
+  );
 }
 
 /** Returns the PID of the nginx master process in the node's PID namespace. */
@@ -33,7 +59,7 @@ function masterPid(dir: string): string {
 test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx }, async (context) => {
   const lab = await TestLab.up(1, 1);
   context.after(() => TestLab.down());
-  const { kubectl, nodes } = lab;
+  const { api, kubectl, nodes } = lab;
   const [first, worker] = [nodes[0]!, nodes[1]!];
   const pool = [first.address.replace(/\d+$/, "200"), first.address.replace(/\d+$/, "201")] as const;
   const client = first.address.replace(/\d+$/, "1");
@@ -42,10 +68,14 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
     const { code, stdout, stderr } = await lab.exec(node, ...args);
     assert.equal(code, 0, stdout + stderr);
   };
-  const published = (): Promise<string> =>
-    kubectl.ok(["get", "ingress", "demo", "-ojsonpath={.status.loadBalancer.ingress[*].ip}"]);
+  const waitUntilPublished = (...addresses: string[]): Promise<boolean> =>
+    api.waitFor(ingresses, "demo", addresses.join(), (demo) => publishedBy(demo) === addresses.join());
+  const forceRedirect = (value: "true" | null): Promise<unknown> =>
+    api.patch(ingresses, "demo", {
+      metadata: { annotations: { "nginx.ingress.kubernetes.io/force-ssl-redirect": value } },
+    });
   const waitUntilServed = (address: string): Promise<true> =>
-    waitFor(`the demo at ${address}`, async () => (await statusAt(address)) === "200/1.1");
+    waitFor(`the demo at ${address}`, async () => (await statusAt(address)) === 200);
 
   await context.test(
     "enable fails and changes nothing if neither nginx nor a package mirror is available",
@@ -54,7 +84,8 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
       const { code, stderr } = await lab.exec(first.name, "enable", "ingress");
       assert.notEqual(code, 0);
       assert.match(stderr, /failed to download nginx.*\/usr\/local\/lib\/trivet-nginx/);
-      assert.doesNotMatch(await kubectl.ok(["get", "crd", "-oname"]), /gateway/);
+      const crds = await api.list(customResourceDefinitions);
+      assert.doesNotMatch(crds.map(({ metadata }) => metadata.name).join(), /gateway/);
     },
   );
 
@@ -66,8 +97,12 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
     await trivet(first.name, "enable", "ingress");
     await kubectl.ok(["create", "ingress", "demo", "--rule=demo.test/*=trivet-demo:80"]);
     for (const { address } of nodes) await waitUntilServed(address);
-    await waitFor("both addresses", async () => (await published()) === `${first.address} ${worker.address}`);
-    assert.equal(await statusAt(worker.address, "https://demo.test"), "200/2");
+    await waitUntilPublished(first.address, worker.address);
+    const flags = ["-sk", "--noproxy", "*", "-m5", "-o/dev/null", "-w%{http_code}/%{http_version}"];
+    assert.equal(
+      await must("curl", [...flags, "--connect-to", `::${worker.address}:`, "https://demo.test"]),
+      "200/2",
+    );
     const shown = await must("openssl", [
       "s_client",
       "-connect",
@@ -80,14 +115,14 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
   });
 
   await context.test("a pod on another node receives the client's address", async () => {
-    await kubectl.api.apply(webPod("web", first.name), loadBalancerService("web", 80, { type: "ClusterIP" }));
+    await api.apply(webPod("web", first.name), loadBalancerService("web", 80, { type: "ClusterIP" }));
     await kubectl.ok(["create", "ingress", "web", "--rule=/cgi-bin*=web:80", "--rule=web.test/*=web:80,tls"]);
     await waitFor("the client's address", async () => (await forwardedAt(worker.address)) === client);
   });
 
   await context.test("a NetworkPolicy for ingress-nginx admits the proxy of another node", async () => {
     const from = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "ingress-nginx" } } }];
-    await kubectl.api.apply({
+    await api.apply({
       apiVersion: "networking.k8s.io/v1",
       kind: "NetworkPolicy",
       metadata: { name: "web" },
@@ -118,17 +153,20 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
 
   await context.test("no request fails while a node's process is killed and restarted", async () => {
     const master = masterPid(dirs[1]!);
-    const statuses = new Set<string>();
+    const statuses = new Set<number>();
     let isBack = false;
     const restart = lab.do("kill", "--keep-pods", worker.name).then(() => lab.do("start", worker.name));
     void restart.finally(() => (isBack = true));
-    while (!isBack) statuses.add(await statusAt(worker.address));
+    while (!isBack) {
+      statuses.add(await statusAt(worker.address));
+      await delay(20);
+    }
     await restart;
-    assert.deepEqual([...statuses], ["200/1.1"]);
-    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect=true"]);
-    await waitFor("the change", async () => (await statusAt(worker.address)) === "308/1.1");
+    assert.deepEqual([...statuses], [200]);
+    await forceRedirect("true");
+    await waitFor("the change", async () => (await statusAt(worker.address)) === 308);
     assert.equal(masterPid(dirs[1]!), master);
-    await kubectl.ok(["annotate", "ingress", "demo", "nginx.ingress.kubernetes.io/force-ssl-redirect-"]);
+    await forceRedirect(null);
   });
 
   await context.test("an adopted proxy that loses its master is replaced", async () => {
@@ -148,10 +186,8 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
         route("first", [redirect]),
         route("late", [rule("/", "trivet-demo")], { parents: ["late"] }),
       ];
-      await kubectl.api.apply(...items.map((each) => ({ apiVersion: `${gatewayGroup}/v1`, ...each })));
-      const shown = (): Promise<string> =>
-        kubectl.ok(["get", "gateway", "late", "-ojsonpath={.status.addresses[*].value}"]);
-      const clusterIP = await waitFor("its cluster address", async () => (await shown()) || undefined);
+      await api.apply(...items.map((each) => ({ apiVersion: `${gatewayGroup}/v1`, ...each })));
+      const clusterIP = await api.waitFor(gateways, "late", "its cluster address", addressOf);
       const fromPod = [
         "exec",
         "deploy/trivet-demo",
@@ -166,12 +202,9 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
       await waitFor("a response from the Gateway", async () => (await kubectl.run(fromPod)).code === 0);
       for (let round = 0; round < 4; round++) await kubectl.ok(fromPod);
       await trivet(first.name, "enable", "loadbalancer", `${pool[0]}-${pool[1]}`);
-      await waitFor("the pool's address", async () => (await shown()) === pool[0]);
-      await waitFor(
-        "a response from the Gateway",
-        async () => (await statusAt(pool[0], "http://any.test")) === "200/1.1",
-      );
-      assert.equal(await statusAt(worker.address, "http://any.test"), "302/1.1");
+      await api.waitFor(gateways, "late", "the pool's address", (late) => addressOf(late) === pool[0]);
+      await waitFor("a response from the Gateway", async () => (await statusAt(pool[0], "any.test")) === 200);
+      assert.equal(await statusAt(worker.address, "any.test"), 302);
     },
   );
 
@@ -179,9 +212,9 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
     "the ingress Service gets an address from the pool when its type is LoadBalancer",
     async () => {
       const address = pool[1];
-      const patch = '{"spec":{"type":"LoadBalancer","externalTrafficPolicy":"Local"}}';
-      await kubectl.ok(["-nkube-system", "patch", "service", "trivet-ingress", "-p", patch]);
-      await waitFor("the pool's address", async () => (await published()) === address);
+      const spec = { type: "LoadBalancer", externalTrafficPolicy: "Local" };
+      await api.patch(services, "kube-system/trivet-ingress", { spec });
+      await waitUntilPublished(address);
       await waitUntilServed(address);
       assert.equal(await forwardedAt(address), client);
     },
@@ -189,14 +222,13 @@ test("every node serves Ingresses", { skip: skipUnlessRoot || skipUnlessNginx },
 
   await context.test("reset and disable stop the proxies", async () => {
     await trivet(worker.name, "reset", "--yes");
-    assert.equal(await statusAt(worker.address), "000/0");
+    assert.equal(await statusAt(worker.address), 0);
     await trivet(first.name, "disable", "ingress");
     await waitFor("the proxy to stop", () => !existsSync(dirs[0]!));
-    assert.equal(await statusAt(first.address), "000/0");
-    assert.equal(await published(), "");
-    await waitFor(
-      "the Gateway's Service to be finalized",
-      async () => !(await kubectl.ok(["get", "services", "-oname"])).includes("gateway-late"),
+    assert.equal(await statusAt(first.address), 0);
+    assert.equal(publishedBy(await api.get(ingresses, "demo")), "");
+    await api.waitForList(services, {}, "the Gateway's Service to be finalized", (found) =>
+      found.every(({ metadata }) => !metadata.name?.includes("gateway-late")),
     );
   });
 });
