@@ -51,7 +51,7 @@ test("a pulled clone: failed trial, rollback, upgrade", { skip }, async (t) => {
   assert.partialDeepStrictEqual(await endpoint.inspect(), {
     version: previousRelease.version,
     installed: { version },
-    hasWayBack: true,
+    canRollBack: true,
   });
   assert.deepEqual(findNode(dataDir), node);
 

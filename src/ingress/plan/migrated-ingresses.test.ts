@@ -84,8 +84,8 @@ test("an ExternalName is followed only to a Service of the cluster that the name
   for (const name of ["localhost", "web.a", "web.a.svc.example.org", "alias.b.svc", "missing.a.svc"])
     assert.deepEqual(outcomes(planWith(name)), ["503", 0], name);
   const proxies = { ...readySlice, metadata: { labels: { [sliceManager.label]: sliceManager.value } } };
-  for (const obstacle of [proxies, named("NetworkPolicy", "a/closed", { spec: { podSelector: {} } })])
-    assert.deepEqual(outcomes(planWith("web.a.svc", obstacle)), ["503", 0]);
+  for (const blocker of [proxies, named("NetworkPolicy", "a/closed", { spec: { podSelector: {} } })])
+    assert.deepEqual(outcomes(planWith("web.a.svc", blocker)), ["503", 0]);
 });
 
 test("password maps and authentication headers that cannot be used close the Ingress", () => {
