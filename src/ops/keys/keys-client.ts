@@ -7,6 +7,7 @@ import type { RotationStatus } from "#cluster/rotation/messages.ts";
 import { revokedNodeCause } from "#kube/contracts/node-identity.ts";
 import { retry } from "#lib/async/wait.ts";
 import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { validate } from "#lib/base/validate.ts";
 import { callManagement, queryManagement } from "#ops/admin-client/management-client.ts";
 
 const machinesSchema = v.object({ machines: v.array(machineSchema) });
@@ -27,7 +28,7 @@ export interface KeysClient {
 export function keysClient(dataDir: string, timeoutMs: number): KeysClient {
   const query = (method: "GET" | "POST", body?: unknown, report?: Report): Promise<RotationStatus> =>
     retryWhileUnavailable(
-      () => queryManagement(rotationStatusSchema, dataDir, method, "keys", body),
+      async () => parseStatus(await queryManagement(v.looseObject({}), dataDir, method, "keys", body)),
       timeoutMs,
       report,
     );
@@ -54,6 +55,11 @@ export function keysClient(dataDir: string, timeoutMs: number): KeysClient {
         }
       }, timeoutMs),
   };
+}
+
+/** Between `git pull` and the upgrade, the local node runs the previous release, which calls the blockers `obstacles`. */
+export function parseStatus({ obstacles, ...status }: Record<string, unknown>): RotationStatus {
+  return validate(rotationStatusSchema, { blockers: obstacles, ...status }, "the response to keys");
 }
 
 export function retryWhileUnavailable<T>(

@@ -14,7 +14,7 @@ import { Progress } from "#lib/async/progress.ts";
 import { NotRunningError, StatusError } from "#lib/base/errors.ts";
 import { readGoal, removeGoal } from "./goal.ts";
 import type { RotationRequest } from "./goal.ts";
-import { retryWhileUnavailable } from "./keys-client.ts";
+import { parseStatus, retryWhileUnavailable } from "./keys-client.ts";
 import type { KeysClient } from "./keys-client.ts";
 import { selectBlockers } from "./blockers.ts";
 import { choosePlan, rotateKeys } from "./rotate.ts";
@@ -234,3 +234,10 @@ function setUp(t: TestContext) {
   }
   return { cluster, run, interrupt };
 }
+
+test("the status of a node of the previous release is understood", () => {
+  const blockers = [{ node: "n2", message: "n2 has no report" }];
+  const common = { position: initialPosition, nodes: [], secrets: [] };
+  for (const name of ["obstacles", "blockers"])
+    assert.deepEqual(parseStatus({ ...common, [name]: blockers }), { ...common, blockers });
+});
