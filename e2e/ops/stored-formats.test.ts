@@ -135,10 +135,11 @@ async function checkObjects(
   );
 }
 
-/** Controllers keep the status current. */
+/** Controllers keep the status current. Their writes drop null fields, which mean the same as absent ones. */
 function withoutStatus({ metadata, ...object }: KubeObject): unknown {
   const managedFields = metadata.managedFields?.filter(({ subresource }) => subresource !== "status");
-  return { ...object, status: undefined, metadata: { ...metadata, managedFields, resourceVersion: "" } };
+  const kept = { ...object, status: null, metadata: { ...metadata, managedFields, resourceVersion: null } };
+  return JSON.parse(JSON.stringify(kept, (_, value: unknown) => value ?? undefined));
 }
 
 /** New keys encrypt a Secret again, which gives it a new resource version. */
