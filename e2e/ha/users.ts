@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { kubeconfigHeader } from "#kube/client/kubeconfig-text.ts";
+import { serviceAccounts } from "#kube/kinds/resources.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { Kubectl, kubectlPath, waitFor } from "../harness/harness.ts";
@@ -42,13 +43,14 @@ export async function checkUsers(t: TestContext, lab: TestLab): Promise<void> {
   await lab.kubectl.ok(["create", "namespace", "team"]);
   t.after(() => lab.kubectl.ok(["delete", "namespace", "team", "--wait=false"]));
   const alice = await add("alice", "--role edit --namespace team --expires 30d");
-  await alice.waitForServiceAccount();
+  await alice.api.waitFor(serviceAccounts, "team/default", "its creation", () => true);
   const containers = [
     { name: "main", image: demoImage, command: ["sh", "-c", "echo alive; exec sleep 1000"] },
   ];
   const spec = { nodeName: "n2", terminationGracePeriodSeconds: 1, containers };
-  await alice.api.apply({ apiVersion: "v1", kind: "Pod", metadata: { name: "web" }, spec });
-  await alice.api.waitForReadyPod("web");
+  const metadata = { namespace: "team", name: "web" };
+  await alice.api.apply({ apiVersion: "v1", kind: "Pod", metadata, spec });
+  await alice.api.waitForReadyPod("team/web");
 
   await t.test("a user is limited to their namespace, and is known by name", async () => {
     assert.match((await alice.run(["get", "secrets", "-A"])).stderr, /User "alice" cannot list/);
