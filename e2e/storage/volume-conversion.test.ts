@@ -5,7 +5,8 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { FakeQuotas, quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { FakeQuotas } from "#storage/local/node/fakes.test-support.ts";
 import { holeBytes } from "#storage/local/node/image-files.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { hostTools } from "#storage/local/node/tools.ts";
@@ -24,7 +25,13 @@ async function setUp(t: TestContext, parameters: Partial<Placement>) {
   await must("mount", ["-o", "loop", `${disk}.img`, disk]);
   const quotas = new FakeQuotas();
   async function start(tools = lvmOnFile(logicalVolume)): Promise<VolumeStore> {
-    const started = new VolumeStore({ directory: disk, clock: systemClock, logger: quiet, quotas, tools });
+    const started = new VolumeStore({
+      directory: disk,
+      clock: systemClock,
+      logger: silentLogger,
+      quotas,
+      tools,
+    });
     await started.start();
     return started;
   }

@@ -9,7 +9,7 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { storeOf, thawVolumes } from "#storage/local/node/removal.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { hostTools } from "#storage/local/node/tools.ts";
@@ -38,7 +38,7 @@ async function freeze(t: TestContext) {
   const store = new VolumeStore({
     directory: join(dataDir, "storage"),
     clock: systemClock,
-    logger: quiet,
+    logger: silentLogger,
     tools,
   });
   await store.start();

@@ -8,7 +8,7 @@ import { needs } from "#lib/testing/needs.test-support.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { shutDownImage } from "#lab/disk-shutdown.ts";
-import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import type { NewVolume, Placement } from "#storage/local/plan/calls.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
@@ -22,7 +22,11 @@ async function setUp(t: TestContext, hostType: Placement["fsType"], hostSize: st
   const top = fs.mkdtempSync("/var/lib/volume-images-");
   const disk = join(top, "disk");
   const start = async () => {
-    const started = new VolumeStore({ directory: join(top, "storage"), clock: systemClock, logger: quiet });
+    const started = new VolumeStore({
+      directory: join(top, "storage"),
+      clock: systemClock,
+      logger: silentLogger,
+    });
     await started.start();
     return started;
   };

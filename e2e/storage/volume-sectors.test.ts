@@ -7,7 +7,7 @@ import type { TestContext } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { imageOf } from "#storage/local/node/image-files.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import type { Volume } from "#storage/local/node/volume-records.ts";
@@ -59,7 +59,7 @@ async function storeOnDisk(t: TestContext, sectorBytes: number): Promise<VolumeS
     fs.rmSync(top, { recursive: true });
   });
   await must("mount", ["-o", "X-mount.mkdir", disk, directory]);
-  return new VolumeStore({ directory, clock: systemClock, logger: quiet });
+  return new VolumeStore({ directory, clock: systemClock, logger: silentLogger });
 }
 
 /** Returns the device's sector size, and how it writes. */

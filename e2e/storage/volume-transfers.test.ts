@@ -10,7 +10,8 @@ import type { TestContext } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
-import { FakeQuotas, quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { FakeQuotas } from "#storage/local/node/fakes.test-support.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import type { Placement } from "#storage/local/plan/calls.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
@@ -49,10 +50,10 @@ async function setUp(t: TestContext) {
   const top = mkdtempSync("/var/lib/volume-transfers-");
   const directory = join(top, "storage");
   const newStore = () =>
-    new VolumeStore({ directory, clock: systemClock, logger: quiet, quotas: new FakeQuotas() });
+    new VolumeStore({ directory, clock: systemClock, logger: silentLogger, quotas: new FakeQuotas() });
   const store = newStore();
   await store.start();
-  const server = createServer(volumeStreams(async () => store, quiet)[transferProtocol]).listen(
+  const server = createServer(volumeStreams(async () => store, silentLogger)[transferProtocol]).listen(
     join(top, "socket"),
   );
   server.on("connection", (socket) => socket.on("error", () => socket.destroy()));

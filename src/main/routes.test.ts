@@ -24,6 +24,7 @@ import type { DeclaredRoute } from "#lib/base/http.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { AccessLog, misspellingsOf, probedMethods, prober } from "#lib/testing/probes.test-support.ts";
 import type { Credentials, Probe } from "#lib/testing/probes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import type { ControlPlaneContext } from "./components/context.ts";
 import { startControllers } from "./components/controllers.ts";
@@ -280,8 +281,7 @@ async function startNode(t: TestContext) {
   t.mock.method(StaticFiles.prototype, "version", async () => "1");
 
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-routes-"));
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const lifecycle = new Lifecycle(logger);
+  const lifecycle = new Lifecycle(silentLogger);
   t.after(async () => {
     await lifecycle.close();
     rmSync(dataDir, { recursive: true });
@@ -291,15 +291,15 @@ async function startNode(t: TestContext) {
     { dataDir, name: "n1", address: host, failureDomain: "", ports },
     { ...defaultSettings, etcdApiPort: ports.etcd },
   );
-  const { currentPki, opening } = await openDatastore(dataDir, identity, logger, true);
+  const { currentPki, opening } = await openDatastore(dataDir, identity, silentLogger, true);
   const replica = await opening;
   lifecycle.add("datastore", { close: () => replica.stop() });
-  const machines = new ReachabilityTracker(systemClock, logger);
+  const machines = new ReachabilityTracker(systemClock, silentLogger);
   const context = {
     dataDir,
     identity,
     lifecycle,
-    logger,
+    logger: silentLogger,
     replica,
     currentPki,
     machines,

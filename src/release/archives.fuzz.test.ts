@@ -1,20 +1,19 @@
 /** Fuzzes the readers of packages and image archives. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { fuzzParsers } from "#lib/testing/fuzz.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { scanArchive } from "#node/kubelet/images/archive-file.ts";
 import { tar } from "#node/kubelet/images/docker-archive.ts";
 import { extractPayload } from "./tools/conda.ts";
 import { readPackage, unpackTar } from "./unpack.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "trivet-archives-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory();
 
 const manifest = JSON.stringify({
   version: "1.2.3-a.1",

@@ -1,18 +1,17 @@
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { download, downloadText } from "./download.ts";
 import type { GetOptions } from "./http-get.ts";
 import { startMirror } from "./tools/mirror.test-support.ts";
 
 async function start(context: TestContext) {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-download-"));
-  context.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(context);
   const mirror = await startMirror(context);
   const file = join(directory, "file");
   const request = { url: `${mirror.url}/file`, file, sha256: hash("sha256", "whole"), environment: {} };

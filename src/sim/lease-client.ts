@@ -6,6 +6,7 @@
 
 import type { Backend, Transaction } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
+import { utf8 } from "#lib/base/utf8.ts";
 import type { GrantedLease } from "./lease-checker.ts";
 import type { ReplicaMachine } from "./replica-machine.ts";
 import type { SeededRandom } from "./seeded-random.ts";
@@ -74,7 +75,7 @@ export class LeaseClient {
     const keys = Array.from({ length: 1 + random.integer(3) }, (_, index) => `lease/${lease.id}/${index}`);
     const transaction: Transaction = {
       compare: [],
-      success: keys.map((key) => ({ type: "put", key, value: bytes(key), lease: lease.id })),
+      success: keys.map((key) => ({ type: "put", key, value: utf8(key), lease: lease.id })),
       failure: [],
     };
     const onRejected = (): void => keys.forEach((key) => records.rejected.add(`${key} ${key}`));
@@ -148,8 +149,4 @@ export class LeaseClient {
     await this.#options.time.pause(60_000);
     return undefined;
   }
-}
-
-function bytes(value: string): Uint8Array {
-  return new TextEncoder().encode(value);
 }

@@ -7,6 +7,7 @@
 import type { Backend, RangeRequest, Transaction, TransactionResult } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { asCorruption } from "#datastore/store/corruption.ts";
+import { utf8 } from "#lib/base/utf8.ts";
 import type { Operation } from "./linearizability.ts";
 import type { ReplicaMachine } from "./replica-machine.ts";
 import type { Observation } from "./revision-checker.ts";
@@ -131,7 +132,7 @@ export class StoreClient {
       compare: this.#random.chance(0.5)
         ? [{ key: "x", operator: "=", target: "mod", number: this.#pairRevision }]
         : [],
-      success: pair.map((key) => ({ type: "put", key, value: bytes(value) })),
+      success: pair.map((key) => ({ type: "put", key, value: utf8(value) })),
       failure: [{ type: "range", request: { key: "x" } }],
     };
     const outcome = await this.#call(machine, (backend) => this.#transact(backend, transaction));
@@ -163,7 +164,7 @@ export class StoreClient {
       await this.#transact(backend, { compare: [], success: [{ type: "delete", key }], failure: [] });
       return {};
     }
-    const put = { type: "put" as const, key, value: bytes(input.value) };
+    const put = { type: "put" as const, key, value: utf8(input.value) };
     if (input.type === "put") {
       await this.#transact(backend, { compare: [], success: [put], failure: [] });
       return {};
@@ -172,7 +173,7 @@ export class StoreClient {
       compare: [
         input.expected === ""
           ? { key, operator: "=", target: "version", number: 0 }
-          : { key, operator: "=", target: "value", value: bytes(input.expected) },
+          : { key, operator: "=", target: "value", value: utf8(input.expected) },
       ],
       success: [put],
       failure: [],
@@ -231,10 +232,6 @@ export class StoreClient {
       return { type: "unknown" };
     }
   }
-}
-
-function bytes(value: string): Uint8Array {
-  return new TextEncoder().encode(value);
 }
 
 function text(value: Uint8Array | undefined): string {

@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { createServer } from "node:https";
-import type { AddressInfo } from "node:net";
 import { dirname } from "node:path";
 import { json } from "node:stream/consumers";
 import { after, test } from "node:test";
@@ -16,6 +14,7 @@ import {
 import type { V1Deployment, V1Pod } from "@kubernetes/client-node";
 import { startTestCluster } from "trivet/testing";
 import { waitUntil } from "#lib/async/wait.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 
 const crd = {
   apiVersion: "apiextensions.k8s.io/v1",
@@ -114,10 +113,10 @@ test("a webhook on loopback is called, and trusted without a caBundle", async (t
     response
       .setHeader("content-type", "application/json")
       .end(JSON.stringify({ ...review, response: verdict }));
-  }).listen(0, "127.0.0.1");
+  });
   t.after(() => server.close().closeAllConnections());
-  await once(server, "listening");
-  const value = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const port = await listenOnFreePort(server);
+  const value = `https://127.0.0.1:${port}`;
   await config.makeApiClient(AdmissionregistrationV1Api).patchValidatingWebhookConfiguration({
     name: "secrets",
     body: [{ op: "replace", path: "/webhooks/0/clientConfig/url", value }],

@@ -3,15 +3,16 @@ import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { createServer } from "node:http";
 import { connect } from "node:net";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { clockWithFastTimers } from "#lib/testing/clocks.test-support.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { builtInAddon } from "./addon.ts";
 import { createApiServer } from "#apiserver/server/server.ts";
 import type { ApiServer } from "#apiserver/server/server.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
-import type { Clock, Logger } from "#lib/base/ports.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { systemRandom } from "#lib/async/system-clock.ts";
@@ -24,16 +25,7 @@ import { applyObjects, deleteObjects } from "./objects.ts";
 import { metricsAddon } from "#addons/metrics/metrics.ts";
 import { addonRoute, addonsPath } from "./route.ts";
 
-const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-/** Timers fire a hundred times sooner. */
-const fastClock: Clock = {
-  nowMs: () => Date.now(),
-  monotonicMs: () => performance.now(),
-  setTimer(delayMs, callback) {
-    const timer = setTimeout(callback, delayMs / 100);
-    return { cancel: () => clearTimeout(timer) };
-  },
-};
+const fastClock = clockWithFastTimers(100);
 const configMaps = { group: "", version: "v1", plural: "configmaps" };
 const nodes = { group: "", version: "v1", plural: "nodes" };
 
@@ -51,7 +43,7 @@ async function start(context: TestContext, agentPort = 0): Promise<TestCluster> 
     kinds: allKinds,
     clock: fastClock,
     random: systemRandom,
-    logger: quiet,
+    logger: silentLogger,
     serviceCidr: "10.96.0.0/16",
     serviceAccounts: {
       issuer: "https://test",
@@ -79,7 +71,7 @@ async function start(context: TestContext, agentPort = 0): Promise<TestCluster> 
         catalogue,
         client,
         clock: fastClock,
-        logger: quiet,
+        logger: silentLogger,
         addRoute: (route) => api.addRoute(route),
         addResources: (resources) => api.addResources(resources),
       });
@@ -224,9 +216,9 @@ test("metrics.k8s.io serves node and pod metrics only while the add-on is enable
     const podRef = { name: "web", namespace: "default", uid };
     response.end(JSON.stringify({ node: stats("n1"), pods: [{ podRef, containers: [stats("main")] }] }));
   });
-  await new Promise<void>((resolve) => agent.listen(0, "127.0.0.1", resolve));
+  const port = await listenOnFreePort(agent);
   context.after(() => agent.close());
-  const { api, client, host } = await start(context, (agent.address() as AddressInfo).port);
+  const { api, client, host } = await start(context, port);
   const node = await client.create<KubeObject>(nodes, { metadata: { name: "n1", labels: { rack: "r1" } } });
   await client.update(
     nodes,

@@ -12,6 +12,7 @@ import { writeStored } from "#cluster/state/stored-json.ts";
 import { podBundleName } from "#kube/contracts/pod-certificates.ts";
 import { clusterTrustBundles, podCertificateRequests } from "#kube/kinds/resources.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { splitBundle } from "#lib/tls/credentials.ts";
 import { createKeyRequest } from "#node/kubelet/certificates/key-request.ts";
@@ -51,7 +52,7 @@ class Cluster {
       onKeysChange: (callback) => ((this.#onKeysChange = callback), () => undefined),
       clusterDomain: "cluster.local",
       clock: systemClock,
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      logger: silentLogger,
     });
     t.after(() => signer.close());
     return signer;

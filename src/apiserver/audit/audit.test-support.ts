@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import type { TestContext } from "node:test";
 import { scratchFiles, testReloader } from "#kube/config-file/config-file.test-support.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { startAudit } from "./audit.ts";
 import type { AuditSettings } from "./audit.ts";
 import type { EventHead } from "./event.ts";
@@ -30,10 +31,15 @@ export async function testAudit(t: TestContext, policy?: object, settings: Parti
   const policyFile = setPolicy(policy);
   const directory = dirname(policyFile);
   const { reloader, events: nodeEvents } = testReloader(t, clock);
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const audit = await startAudit(
     { directory, policyFile: policy && policyFile, ...settings },
-    { reloader, clock, logger, onEvent: (...all) => nodeEvents.push(all.join(" ")), isEnabled: () => true },
+    {
+      reloader,
+      clock,
+      logger: silentLogger,
+      onEvent: (...all) => nodeEvents.push(all.join(" ")),
+      isEnabled: () => true,
+    },
   );
   running.defer(() => audit.auditor.close());
   const events = () => eventsIn(join(directory, "audit.log"));

@@ -15,6 +15,7 @@ import type { HttpRequest } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { EncryptionOptions } from "./encryption.ts";
 import { startEncryption } from "./encryption.ts";
 import type { EncryptionStatus } from "./management.ts";
@@ -23,7 +24,6 @@ import { KeyFiles } from "./own/key-files.ts";
 import { providerNameIn } from "./provider.ts";
 import type { PageResult } from "./rewrite.ts";
 
-export const silentLogger = { debug() {}, info() {}, warn() {}, error() {} };
 export const firstTrust = trustOf(settledState(await createAuthorities()));
 export const secrets = "/api/v1/namespaces/default/secrets";
 

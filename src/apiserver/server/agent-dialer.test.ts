@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { createServer } from "node:tls";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { tlsAgentDialer } from "./agent-dialer.ts";
 
 test("a node cannot direct the API server's credentials to another server by its address", async () => {
@@ -16,8 +15,7 @@ test("a node cannot direct the API server's credentials to another server by its
     validDays: 1,
   });
   await using server = createServer({ cert, key }, (socket) => socket.on("error", () => undefined).resume());
-  await once(server.listen(0, address), "listening");
-  const { port } = server.address() as AddressInfo;
+  const port = await listenOnFreePort(server, address);
   const dialer = tlsAgentDialer(() => ({ ca: authority.certificate, cert, key }));
   const dial = async (name: string) => (await dialer.dial({ name, address, port })).socket.destroy();
   await dial("other");

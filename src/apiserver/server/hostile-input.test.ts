@@ -1,12 +1,11 @@
 /** Sends input that has misled upstream's API server, or the controllers behind it (docs/reference/cves.md). */
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer } from "node:http";
 import { connect } from "node:net";
-import type { AddressInfo } from "node:net";
 import { after, beforeEach, test } from "node:test";
 import { AutoscalingFixture } from "#control-plane/controllers/scaling/autoscaling.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { jsonClient, testServer } from "./server.test-support.ts";
 
@@ -16,8 +15,7 @@ const kubelet = createServer(({ url = "" }, response) => {
   kubeletRequests.push(url);
   response.writeHead(302, { location: `http://127.0.0.1:${port}/elsewhere` }).end();
 });
-await once(kubelet.listen(0, "127.0.0.1"), "listening");
-const { port } = kubelet.address() as AddressInfo;
+const port = await listenOnFreePort(kubelet);
 const api = testServer({
   agentDialer: { dial: async () => ({ socket: connect(port, "127.0.0.1"), host: "n" }) },
 });

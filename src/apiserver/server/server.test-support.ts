@@ -8,11 +8,11 @@ import type { HttpUser } from "#lib/base/http.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { allKinds } from "#kube/kinds/all.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { ApiServerOptions } from "./options.ts";
 import { createApiServer } from "./server.ts";
 import type { ApiServer } from "./server.ts";
 
-const silentLogger = { debug() {}, info() {}, warn() {}, error() {} };
 const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
 
 /** Uses a new memory backend by default. Await `ready()` before the first request. */

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import type { TLSSocket } from "node:tls";
 import { formatExposition } from "#lib/base/exposition.ts";
-import type { Clock } from "#lib/base/ports.ts";
+import { clockWithFastTimers } from "#lib/testing/clocks.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { scratchFiles, startRemote, testReloader } from "#kube/config-file/config-file.test-support.ts";
@@ -107,11 +107,7 @@ test("a read that hangs is reported, starts no further read, and ends without a 
   const put = scratchFiles(t);
   const mount = Promise.withResolvers<void>();
   let reads = 0;
-  const fastClock: Clock = {
-    ...systemClock,
-    setTimer: (delayMs, callback) => systemClock.setTimer(delayMs / 1000, callback),
-  };
-  const { reloader, errors } = testReloader(t, fastClock, async (path) => {
+  const { reloader, errors } = testReloader(t, clockWithFastTimers(1000), async (path) => {
     reads++;
     await mount.promise;
     return { path, text: "same" };

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createSecureServer } from "node:http2";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { reportLines, statusCommand } from "./status.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
@@ -55,10 +54,9 @@ test("--wait-ready succeeds even if the node is no longer Ready just after the w
       const ready = readyResponses.shift() ?? false;
       response.end(JSON.stringify({ ...healthy, ready, reason: ready ? "" : "busy" }));
     },
-  ).listen(0, "127.0.0.1");
-  await once(server, "listening");
+  );
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const { port } = server.address() as AddressInfo;
   const config = {
     clusters: [
       { name: "c", cluster: { server: `https://127.0.0.1:${port}`, "certificate-authority": "pki/ca.crt" } },

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Reachability } from "#kube/contracts/host-reachability.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
@@ -10,11 +11,10 @@ import type { ReplicaStatus } from "#datastore/replica/types.ts";
 import { ApiFallback } from "./api-fallback.ts";
 
 const nodes = { group: "", version: "v1", plural: "nodes" };
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 test("a node that is cut off from only the leader uses another node's API server until it reconnects", async (t) => {
   const { client, remote, open, setReady } = setUp({ leader: "indirect", other: "direct" });
-  const informer = createInformer({ client, resource: nodes, clock: systemClock, logger });
+  const informer = createInformer({ client, resource: nodes, clock: systemClock, logger: silentLogger });
   t.after(() => informer.stop());
   await informer.whenSynced();
   setReady(false);
@@ -69,7 +69,7 @@ function setUp(reachability: Record<string, Reachability>) {
         close: () => Promise.resolve(void open.splice(0)),
       };
     },
-    logger,
+    logger: silentLogger,
   });
   const members = ["self", "leader", "other"].map((name) => ({
     id: name,

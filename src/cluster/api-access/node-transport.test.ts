@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createSecureServer } from "node:http2";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { agentCertificateOf } from "#cluster/pki/agent-certificates.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { createClient } from "#kube/client/client.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { detectRejection, nodeTransport } from "./node-transport.ts";
 
 test("a node notices that its CA was retired, and reconnects with its new certificate", async (t) => {
@@ -52,8 +51,8 @@ test("a node sends only a version query to an API server that is too old, and us
     paths.push(url);
     response.end(JSON.stringify({ gitVersion }));
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const endpoints = [`127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const port = await listenOnFreePort(server);
+  const endpoints = [`127.0.0.1:${port}`];
   const transport = nodeTransport({ endpoints }, () => ({ ca: authority.certificate, cert, key }));
   t.after(() => transport.close().then(() => server.close()));
   const client = createClient({ userAgent: "test", transport: transport.handler });

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import type { ReplicaStatus, RoleDecision } from "#datastore/replica/types.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { eventsOf } from "./role-events.ts";
 import { startRoleEvents } from "./role-events.ts";
 
@@ -13,12 +14,6 @@ const decision: RoleDecision = {
   reason: "VoterReplaced",
   subjects: ["n4", "n2"],
   text: "n4 became a voter in place of n2, which has not answered for 10 s",
-};
-const logger = {
-  debug: () => undefined,
-  info: () => undefined,
-  warn: () => undefined,
-  error: () => undefined,
 };
 
 /** A fake Event store that rejects duplicate names, like the API server. */
@@ -44,7 +39,7 @@ function startNode(events: FakeEvents) {
     },
     client: events.client,
     nowMs: () => 1_005_000,
-    logger,
+    logger: silentLogger,
   });
   const receiveStatus = async (leaderId: string, decisions: RoleDecision[]) => {
     notify({ memberId: "a", leaderId, decisions } as unknown as ReplicaStatus);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Backend, Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { until } from "#lib/testing/until.test-support.ts";
@@ -49,11 +50,7 @@ test("measures the longest gap between writes and deletes the test key", async (
   await backend.close();
 });
 
-const put = (key: string): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(1) }],
-  failure: [],
-});
+const put = (key: string) => putTransaction(key, new Uint8Array(1));
 
 describe("an outage", () => {
   let cluster: TestCluster;

@@ -1,9 +1,7 @@
 /** Tests that the datastore port rejects removed nodes, with real replicas and the certificates that joins issue. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { rmSync } from "node:fs";
 import { test } from "node:test";
 import { connect } from "node:tls";
 import { createRequest } from "#cluster/pki/certificates.ts";
@@ -17,6 +15,7 @@ import { Revocations } from "#datastore/replica/peers/revocations.ts";
 import { createHello } from "#datastore/replica/peers/succession.ts";
 import type { PeerTls, ReplicaHandle } from "#datastore/replica/types.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { JoinResponse } from "./join-messages.ts";
 import { identityOf } from "./join.ts";
@@ -77,8 +76,7 @@ for (const event of ["a recovery", "the loss of its data"])
 
 test("a reused name admits only its latest node, and a stale replica admits every later one", async (t) => {
   const { call, createJoinRequest, backend, authorities, state } = await createTestCluster();
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-removed-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   writeAuthorities(dataDir, authorities);
   const [current, stale, staleBackend] = [new Revocations(), new Revocations(), new MemoryBackend()];
   await revokeNode(staleBackend, "n2", state.nowMs);

@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { createServer } from "node:https";
-import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { postToCluster } from "./join-client.ts";
 import { admin, createTestCluster } from "./management.test-support.ts";
 import { apiServerName } from "#cluster/pki/pki.ts";
@@ -47,14 +45,13 @@ async function startServer(t: TestContext, { commonName = apiServerName, setting
     else if (wire.proxyError !== "") response.writeHead(502).end(wire.proxyError);
     else response.writeHead(result.status).end(result.body);
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const endpoint = `127.0.0.1:${port}`;
   let machines = 0;
   /** Creates a host and returns a function that joins it to the cluster. */
   function machine(name: string, options: Partial<SharedJoinOptions> = {}) {
-    const dataDir = mkdtempSync(join(tmpdir(), "trivet-join-"));
-    t.after(() => rmSync(dataDir, { recursive: true }));
+    const dataDir = temporaryDirectory(t);
     const node = { dataDir, name, address: `10.0.1.${++machines}`, failureDomain: "", ports: defaultPorts };
     const pause = (reason: string) => Promise.reject(new Error(`would wait: ${reason}`));
     const joining = {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { writeStored } from "#cluster/state/stored-json.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { createAuthorities } from "./authorities.ts";
 import { certificateCovers, createAuthority, issueCertificate } from "./certificates.ts";
 import { deleteStoredEtcdAuthority, replacesEtcdAuthority } from "./etcd-authority-migration.ts";
@@ -23,8 +23,7 @@ test("the stored CA is deleted, and a second run writes nothing", async () => {
 });
 
 test("a node announces that it replaces the files of the stored CA, and then does", async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-etcd-authority-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const authorities = await createAuthorities();
   writeAuthorities(dataDir, authorities);
   assert.equal(replacesEtcdAuthority(dataDir), false);

@@ -1,14 +1,15 @@
 /** Tests certificate renewal on a running node, with a fake clock, real keys and real TLS. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect, createServer as createTlsServer } from "node:tls";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { CurrentPki } from "./current-pki.ts";
-import type { Clock, Logger } from "#lib/base/ports.ts";
+import type { Clock } from "#lib/base/ports.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { daysLeft, expiryWarnings } from "./certificates.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
@@ -20,7 +21,6 @@ import { scheduleRenewal } from "./renewal-schedule.ts";
 import { apiChain, renewNodeCertificates } from "./renewal.ts";
 
 const dayMs = 24 * 60 * 60 * 1000;
-const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 test("a running node renews its certificates 90 days before expiry, and new connections use them", async (t) => {
   const startMs = Date.now();
@@ -28,11 +28,8 @@ test("a running node renews its certificates 90 days before expiry, and new conn
   const currentPki = new CurrentPki(await ensureNodePki(dataDir, identity, startMs));
   const first = currentPki.pki;
   const server = createTlsServer({ cert: apiChain(first), key: first.apiServer.key });
-  await new Promise<void>((resolve) => {
-    server.listen(0, "127.0.0.1", resolve);
-  });
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const { port } = server.address() as AddressInfo;
   currentPki.onChange((pki) => server.setSecureContext({ cert: apiChain(pki), key: pki.apiServer.key }));
   const renew = (nowMs: number) => renewNodeCertificates({ dataDir, identity, currentPki }, nowMs);
 
@@ -124,8 +121,7 @@ test("checks certificates daily, even after a failure", async () => {
 });
 
 async function newNode(t: TestContext): Promise<{ dataDir: string; identity: NodeIdentity }> {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-renewal-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const ports = { api: 16443, peer: 19001, agent: 10250 };
   const identity = await createCluster(
     { dataDir, name: "n1", address: "127.0.0.1", failureDomain: "", ports },

@@ -8,11 +8,11 @@ import { Readable } from "node:stream";
 import { after, before, test } from "node:test";
 import { handlerOfRoutes } from "#apiserver/server/routing/route-table.test-support.ts";
 import { writeBackup } from "#datastore/replica/backup/backup-file.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { loadBackupHistory } from "#ops/query/history-source.ts";
 import { restoredNode } from "#ops/recovery/restore.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
-import type { Logger } from "#lib/base/ports.ts";
 import { startReplica } from "#datastore/replica/start-replica.ts";
 import type { ReplicaHandle } from "#datastore/replica/types.ts";
 import { copyBackup, createBackupRoute, verifyBackup } from "./backup.ts";
@@ -26,7 +26,6 @@ import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
 import { prepareRestore, commitRestore, restoreKeys } from "./restore.ts";
 
-const silent: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 const root = mkdtempSync(join(tmpdir(), "trivet-restore-"));
 let authorities: Authorities;
 let replica: ReplicaHandle;
@@ -61,7 +60,7 @@ before(async () => {
     listen: { host: "127.0.0.1", port: 0 },
     tls: { ca: authorities.peer.certificate, cert: pki.peer.certificate, key: pki.peer.key },
     mode: { type: "bootstrap", member: { name: "n1", apiAddress: "", failureDomain: "" } },
-    logger: silent,
+    logger: silentLogger,
   });
   await replica.backend.transact({
     compare: [],
@@ -168,7 +167,7 @@ test("a new node has the cluster's keys and settings, and its datastore starts",
     listen: { host: "127.0.0.1", port: 0 },
     tls: { ca: authorities.peer.certificate, cert: pki.peer.certificate, key: pki.peer.key },
     mode: { type: "restart" },
-    logger: silent,
+    logger: silentLogger,
   });
   try {
     assert.equal((await restored.backend.range({ key: "/kept" })).count, 1);

@@ -16,6 +16,7 @@ import type { Client } from "#kube/client/types.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { recordRotation } from "./coordinator.ts";
 import { discardForeignRotation } from "./follow.ts";
 import { NodeRotation } from "./node-rotation.ts";
@@ -71,7 +72,7 @@ class Cluster {
         monotonicMs: () => speed * performance.now(),
         setTimer: (delayMs, action) => systemClock.setTimer(delayMs / speed, action),
       },
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      logger: silentLogger,
     };
   }
 

@@ -1,16 +1,15 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { certificateTimeProblem, clockOffsetWarning } from "./clock-problems.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import { ensureNodePki } from "#cluster/pki/pki.ts";
 import { defaultPorts, defaultSettings } from "./defaults.ts";
 
 test("certificates tolerate a clock that is set back, and a clock outside their validity is reported", async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-clock-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const node = { dataDir, name: "n1", address: "192.0.2.1", failureDomain: "", ports: defaultPorts };
   await ensureNodePki(dataDir, await createCluster(node, defaultSettings), Date.now());
   const afterDays = (days: number) => certificateTimeProblem(dataDir, Date.now() + days * 86_400_000) ?? "";

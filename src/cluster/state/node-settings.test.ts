@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test, type TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { readNodeSettings, updateNodeSettings } from "./node-settings.ts";
 
 const released = {
@@ -21,8 +21,7 @@ const released = {
 };
 
 function dataDirWith(t: TestContext, content: object): string {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-settings-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   writeFileSync(join(dataDir, "node-settings.json"), JSON.stringify(content));
   return dataDir;
 }

@@ -7,6 +7,7 @@ import type { Controller } from "#control-plane/controllers/controller.ts";
 import { createClient } from "#kube/client/client.ts";
 import { configMaps, secrets } from "#kube/kinds/resources.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { AddonSession } from "./addon-session.ts";
 import { yieldToEventLoop } from "./control-loop.ts";
@@ -30,8 +31,7 @@ function start(t: TestContext, controller: Controller, beforeWrite = async (): P
     if (request.method !== "GET") await beforeWrite();
     return api.handler(request);
   };
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const deps = { client: createClient({ transport, userAgent: "test" }), clock, logger };
+  const deps = { client: createClient({ transport, userAgent: "test" }), clock, logger: silentLogger };
   const view = new SharedView({ ...deps, cachingOf: () => ({}) });
   t.after(() => view.stop());
   api.backend.term = 1;

@@ -5,6 +5,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Controller, Plan } from "#control-plane/controllers/controller.ts";
 import { pods } from "#kube/kinds/resources.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { ControlLoop, yieldToEventLoop } from "./control-loop.ts";
 import type { Executor } from "./executor.ts";
@@ -54,13 +55,12 @@ test("a plan that fails because the namespace is terminating is not retried", as
       throw new StatusError("Forbidden", "no", { details: { causes } });
     },
   };
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const options = {
     controller,
     view: {} as SharedView,
     executor: {} as Executor,
     clock: systemClock,
-    logger,
+    logger: silentLogger,
   };
   const loop = new ControlLoop(options);
   loop.start();
@@ -119,8 +119,13 @@ test("a burst causes no more writes on a slow server than on a fast one", async 
       },
     };
     const executor = { execute: () => clock.sleep(writeMs) } as unknown as Executor;
-    const logger = { debug() {}, info() {}, warn() {}, error() {} };
-    const loop = new ControlLoop({ controller, view: {} as SharedView, executor, clock, logger });
+    const loop = new ControlLoop({
+      controller,
+      view: {} as SharedView,
+      executor,
+      clock,
+      logger: silentLogger,
+    });
     loop.start();
     for (let change = 0; change < 50; change++) clock.setTimer(change * writeMs, () => loop.add("key"));
     await clock.runUntil(10_000, () => writes);

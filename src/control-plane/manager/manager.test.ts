@@ -3,7 +3,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Leadership } from "#lib/backend/backend.ts";
-import type { Logger } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
@@ -12,8 +12,6 @@ import { deviceTaintRules } from "#kube/kinds/resources.ts";
 import { controllersFor } from "./control-loops.ts";
 import { startManager } from "./manager.ts";
 import type { Manager, ManagerOptions } from "./manager.ts";
-
-const quiet: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 interface Fixture {
   api: TestApi;
@@ -35,7 +33,7 @@ function start(t: TestContext, controllers?: string): Fixture {
     },
     clock: systemClock,
     random: systemRandom,
-    logger: quiet,
+    logger: silentLogger,
     nodeName: "node-a",
     controllers,
     clusterCidr: "10.42.0.0/16",

@@ -1,19 +1,18 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
-import type { AddressInfo, Server } from "node:net";
+import type { Server } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { createServer as createTlsServer } from "node:tls";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { probePort } from "./probe-port.ts";
 
 async function listen(t: TestContext, server: Server): Promise<number> {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   server.on("connection", (socket) => t.after(() => socket.destroy()));
   t.after(() => server.close());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return (server.address() as AddressInfo).port;
+  return listenOnFreePort(server);
 }
 
 for (const [protocol, server] of Object.entries({ HTTP: createHttpServer(), TLS: createTlsServer() }))

@@ -5,6 +5,7 @@ import type { TestContext } from "node:test";
 import type { ApiClient } from "#kube/client/types.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { systemRandom } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { startManager } from "./manager.ts";
 
@@ -44,7 +45,7 @@ async function start(t: TestContext, latencyMs: number) {
     },
     clock,
     random: systemRandom,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
     nodeName: "node-a",
     clusterCidr: "10.42.0.0/16",
     serviceCidr: "10.43.0.0/16",

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
@@ -48,7 +49,7 @@ async function start(t: TestContext) {
       onLeadership: (callback) => backend.onLeadership(callback),
       clock: systemClock,
       random: systemRandom,
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      logger: silentLogger,
       nodeName: "node",
       clusterCidr: "10.42.0.0/16",
       serviceCidr: "10.96.0.0/16",

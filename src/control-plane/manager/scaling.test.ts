@@ -7,16 +7,16 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { deployments, endpoints, podDisruptionBudgets, pods, services } from "#kube/kinds/resources.ts";
 import { HollowAgents } from "#lab/hollow/agents.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { startManager } from "./manager.ts";
 import { SharedView } from "./shared-view.ts";
 
 const namespace = "default";
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const spec = { containers: [{ name: "main", image: "web" }] };
 
 test("no lookup for a new application or a replaced pod grows with the other applications", async (t) => {
-  const ports = { clock: systemClock, random: systemRandom, logger };
+  const ports = { clock: systemClock, random: systemRandom, logger: silentLogger };
   const api = new TestApi();
   const { client } = api;
   for (const name of [namespace, "kube-node-lease"])

@@ -3,12 +3,12 @@ import { test } from "node:test";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { configMaps } from "#kube/kinds/resources.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SharedView } from "./shared-view.ts";
 
 test("an object that is recreated with the same name is reported as a deletion and an addition", () => {
   const client = { list: () => new Promise(() => undefined) } as unknown as ApiClient;
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const view = new SharedView({ client, clock: systemClock, random: systemRandom, logger });
+  const view = new SharedView({ client, clock: systemClock, random: systemRandom, logger: silentLogger });
   view.ensure(configMaps);
   const changes: string[] = [];
   view.onAnyChange((_resource, object, old) =>
@@ -24,8 +24,7 @@ test("an object that is recreated with the same name is reported as a deletion a
 
 test("a metadata-only object keeps its creation time, which the garbage collector needs to back off", () => {
   const client = { list: () => new Promise(() => undefined) } as unknown as ApiClient;
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const view = new SharedView({ client, clock: systemClock, random: systemRandom, logger });
+  const view = new SharedView({ client, clock: systemClock, random: systemRandom, logger: silentLogger });
   view.ensure(configMaps, true);
   const creationTimestamp = "2026-01-01T00:00:00Z";
   const metadata = { namespace: "default", name: "a", uid: "a", resourceVersion: "1", creationTimestamp };

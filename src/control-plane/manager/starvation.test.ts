@@ -7,12 +7,12 @@ import type { ApiClient } from "#kube/client/types.ts";
 import { requeueAfter } from "#control-plane/controllers/controller.ts";
 import type { Controller } from "#control-plane/controllers/controller.ts";
 import { namespaceController } from "#control-plane/controllers/namespace.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { ControlLoop } from "./control-loop.ts";
 import { Executor } from "./executor.ts";
 import type { SharedView } from "./shared-view.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const secrets = {
   group: "",
   version: "v1",
@@ -87,8 +87,8 @@ function startLoop(t: TestContext, controller: Controller, failsAfterMs: number)
   } as unknown as ApiClient;
   const view = { apply() {}, get } as unknown as SharedView;
   const discover = () => Promise.resolve({ resources: [secrets], failures: { "dead.example/v1": "down" } });
-  const executor = new Executor({ client, view, clock, logger, fenceTerm: 1, discover });
-  const loop = new ControlLoop({ controller, view, executor, clock, logger });
+  const executor = new Executor({ client, view, clock, logger: silentLogger, fenceTerm: 1, discover });
+  const loop = new ControlLoop({ controller, view, executor, clock, logger: silentLogger });
   const runFor = (durationMs: number) => clock.runUntil(clock.monotonicMs() + durationMs, () => 0);
   loop.start();
   t.after(() => loop.stop());

@@ -11,12 +11,12 @@ import type { CustomResourceDefinition, StorageVersionMigration } from "#kube/ki
 import { timestamp } from "#kube/kinds/time.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { StatusError } from "#lib/base/errors.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { discover } from "./discovery.ts";
 import { Executor } from "./executor.ts";
 import { SharedView } from "./shared-view.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const crdName = "widgets.example.com";
 const widgets = { group: "example.com", version: "v1", plural: "widgets" };
 const prefix = "/registry/example.com/widgets/";
@@ -33,13 +33,18 @@ class Cluster {
   beforePatch: (name: string) => unknown = () => {};
   nowMs = Date.now();
   #controller = storageMigrationController();
-  readonly #view = new SharedView({ client: this.client, clock: systemClock, random: systemRandom, logger });
+  readonly #view = new SharedView({
+    client: this.client,
+    clock: systemClock,
+    random: systemRandom,
+    logger: silentLogger,
+  });
   #discovered: ReturnType<typeof discover> | undefined;
   readonly #executor = new Executor({
     client: this.client,
     view: this.#view,
     clock: systemClock,
-    logger,
+    logger: silentLogger,
     fenceTerm: this.api.backend.term,
     discover: () => (this.#discovered ??= discover(this.client)),
   });

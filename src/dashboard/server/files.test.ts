@@ -1,22 +1,14 @@
 import assert from "node:assert/strict";
-import {
-  cpSync,
-  mkdirSync,
-  mkdtempDisposableSync,
-  mkdtempSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { cpSync, mkdirSync, mkdtempDisposableSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import type { HttpRequest } from "#lib/base/http.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { StaticFiles } from "./files.ts";
 import { compilePage } from "./compile.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "trivet-dashboard-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory();
 const files = new StaticFiles(directory);
 const page = await files.page(["https://192.0.2.2:16443"]);
 const html = String(page.body as Buffer);

@@ -2,11 +2,11 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 import { backendConformance, WatchRecorder } from "#lib/backend/backend-conformance.test-support.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { EtcdBackend } from "./client-backend.ts";
 import { RealEtcd, skipWithoutEtcd } from "./etcd-server.test-support.ts";
-
-const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
 /** Closed after each test, because a backend left open by a failed test would keep the process alive. */
 const opened = new Set<EtcdBackend>();
@@ -18,7 +18,7 @@ async function open(etcd: RealEtcd, name: string, prefix?: string): Promise<Etcd
     clusterId: prefix ?? "cluster",
     member: { id: Buffer.from(name.padEnd(8)).toString("hex"), name, apiAddress: "", failureDomain: "" },
     ...(prefix === undefined ? {} : { prefix }),
-    logger: silent,
+    logger: silentLogger,
   });
   opened.add(backend);
   return backend;
@@ -32,11 +32,7 @@ async function waitForLeadership(backend: EtcdBackend): Promise<number> {
   }, "leadership");
 }
 
-const put = (key: string, text: string) => ({
-  compare: [],
-  success: [{ type: "put" as const, key, value: Buffer.from(text) }],
-  failure: [],
-});
+const put = (key: string, text: string) => putTransaction(key, Buffer.from(text));
 
 if (skipWithoutEtcd === false)
   backendConformance("an external etcd", async () => {
@@ -162,7 +158,7 @@ describe("nodes that share an etcd", { skip: skipWithoutEtcd }, () => {
   });
 
   test("opening a prefix that belongs to another cluster fails and adds no member", async () => {
-    const options = { endpoints: [etcd.endpoint], tls: {}, prefix: "/taken/", logger: silent };
+    const options = { endpoints: [etcd.endpoint], tls: {}, prefix: "/taken/", logger: silentLogger };
     const member = { id: "00000000000000aa", name: "a", apiAddress: "", failureDomain: "" };
     const one = await EtcdBackend.open({ ...options, member, clusterId: "one" });
     await assert.rejects(

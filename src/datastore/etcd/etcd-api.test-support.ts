@@ -4,11 +4,11 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import type { Backend } from "#lib/backend/backend.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { EtcdApiOptions } from "./server.ts";
 import { startEtcdApi } from "./server.ts";
 
 export const hasEtcdctl = spawnSync("etcdctl", ["version"], { stdio: "ignore" }).status === 0;
-export const silent = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 /** The data that the test server returns as its backup. */
 export const fakeBackup = Buffer.alloc(100_001, "backup");
 
@@ -45,7 +45,7 @@ export async function serveApi(
       transferLeadership: async (id) => void moved.push(id),
       metrics: async () => "process_resident_memory_bytes 1\n",
     },
-    logger: silent,
+    logger: silentLogger,
     ...options,
   });
   const files = { cacert: tls.ca, cert: tls.cert, key: tls.key };

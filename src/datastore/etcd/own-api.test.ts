@@ -1,8 +1,9 @@
 /** Runs the backend conformance tests with Trivet's etcd client connected to Trivet's own etcd API. */
 import { backendConformance } from "#lib/backend/backend-conformance.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { EtcdBackend } from "./client-backend.ts";
-import { serveApi, silent } from "./etcd-api.test-support.ts";
+import { serveApi } from "./etcd-api.test-support.ts";
 import { issueTls } from "./tls.test-support.ts";
 
 backendConformance("Trivet's etcd API as an external etcd", async () => {
@@ -13,7 +14,7 @@ backendConformance("Trivet's etcd API as an external etcd", async () => {
     tls,
     clusterId: "cluster",
     member: { id: "0000000000000007", name: "one", apiAddress: "", failureDomain: "" },
-    logger: silent,
+    logger: silentLogger,
   });
   await new Promise<void>((resolve) => {
     const unsubscribe = backend.onLeadership(({ leading }) => {

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import type { Backend } from "#lib/backend/backend.ts";
 import { WatchRecorder } from "#lib/backend/backend-conformance.test-support.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createPeerTls } from "./peers/certificates.test-support.ts";
@@ -18,11 +19,7 @@ import { startReplica } from "./start-replica.ts";
 const encoder = new TextEncoder();
 
 async function put(backend: Backend, key: string, value = "x"): Promise<number> {
-  const { revision } = await backend.transact({
-    compare: [],
-    success: [{ type: "put", key, value: encoder.encode(value) }],
-    failure: [],
-  });
+  const { revision } = await backend.transact(putTransaction(key, encoder.encode(value)));
   return revision;
 }
 

@@ -5,15 +5,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 
-const put = (key: string, bytes = 10): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(bytes) }],
-  failure: [],
-});
+const put = (key: string, bytes = 10) => putTransaction(key, new Uint8Array(bytes));
 
 async function startCluster(count: number, keptLogBytes = 1 << 20): Promise<ManualWorld> {
   const world = new ManualWorld(6, { config: { memberId: "", keptLogBytes } });

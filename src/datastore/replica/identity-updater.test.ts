@@ -1,10 +1,8 @@
 /** Tests that peer addresses are saved outside the store, which a power cut can roll back. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { readReplicaIdentity, writeReplicaIdentity } from "./identity-file.ts";
 import type { ReplicaIdentity } from "./identity-file.ts";
 import { startIdentityUpdater, newestKnownMembers } from "./identity-updater.ts";
@@ -22,8 +20,7 @@ const memberAt = (name: string, address: string): MemberRecord => ({
 const own = memberAt("node1", "one:1");
 
 test("a store that a power cut rolled back does not overwrite newer peer addresses", async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-identity-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   t.mock.timers.enable({ apis: ["setInterval"] });
   const identity: ReplicaIdentity = { format: 1, clusterId: "c", memberId: own.id, peers: [own] };
   writeReplicaIdentity(dataDir, identity);

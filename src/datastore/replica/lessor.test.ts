@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { WatchRecorder } from "#lib/backend/backend-conformance.test-support.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 
 async function threeVoters(): Promise<ManualWorld> {
@@ -92,13 +93,7 @@ test("leases survive a restart and are included in snapshots", async () => {
   const { id } = await world.during(world.node(0).backend.leases.grant("0", 3000));
   await world.during(world.node(0).backend.transact(putWithLease("/s", id)));
   for (let at = 0; at < 30; at++)
-    await world.during(
-      world.node(0).backend.transact({
-        compare: [],
-        success: [{ type: "put", key: `/big${at}`, value: Buffer.alloc(20_000) }],
-        failure: [],
-      }),
-    );
+    await world.during(world.node(0).backend.transact(putTransaction(`/big${at}`, Buffer.alloc(20_000))));
   await world.run(3000);
   world.kill(0);
   world.start(0);

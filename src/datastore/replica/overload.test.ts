@@ -2,15 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 
-const put = (key: string, bytes: number): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(bytes) }],
-  failure: [],
-});
+const put = (key: string, bytes: number) => putTransaction(key, new Uint8Array(bytes));
 
 async function singleNode(): Promise<ManualWorld> {
   const world = new ManualWorld(5);

@@ -2,17 +2,13 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
 import { WatchRecorder } from "#lib/backend/backend-conformance.test-support.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import type { StatusError } from "#lib/base/errors.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 import type { ReplicaNodeOptions } from "./replica-node.ts";
 
-const put = (key: string, bytes = 10): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(bytes) }],
-  failure: [],
-});
+const put = (key: string, bytes = 10) => putTransaction(key, new Uint8Array(bytes));
 
 async function threeVoters(options: Partial<ReplicaNodeOptions> = {}): Promise<ManualWorld> {
   const world = new ManualWorld(7, options);

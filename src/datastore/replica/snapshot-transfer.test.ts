@@ -3,16 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { StateDirectory } from "#datastore/store/state-directory.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { decodeFrame } from "./peers/frames.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
 import { parseMemberId } from "./member-id.ts";
 import type { PeerTransportEvents } from "./ports.ts";
 
-const put = (key: string) => ({
-  compare: [],
-  success: [{ type: "put" as const, key, value: new Uint8Array(4000) }],
-  failure: [],
-});
+const put = (key: string) => putTransaction(key, new Uint8Array(4000));
 
 /** Statistics on chunk requests and responses. */
 interface Traffic {

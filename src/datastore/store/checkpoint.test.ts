@@ -13,10 +13,11 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { DatabaseSync } from "node:sqlite";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { FlushedFile } from "./checkpoint.ts";
 import { Checkpointer } from "./checkpoint.ts";
 import { MemoryValueDisk } from "./memory-value-disk.ts";
@@ -24,8 +25,7 @@ import { SnapshotReader } from "./snapshot.ts";
 import { Store } from "./store.ts";
 import { openDatabase } from "./tables.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "trivet-checkpoint-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory();
 const sectorBytes = 512;
 const files = ["state.db", "state.db-wal"];
 /** Keeps all values in the database. */
@@ -112,11 +112,7 @@ function putSome(store: Store, count: number): void {
       store.apply(index + 1, 1, {
         type: "transact",
         timeMs: 0,
-        transaction: {
-          compare: [],
-          success: [{ type: "put", key: `k${(index * 7) % 50}`, value }],
-          failure: [],
-        },
+        transaction: putTransaction(`k${(index * 7) % 50}`, value),
       }),
     );
     store.commit();

@@ -5,11 +5,11 @@
 
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import type { Operation } from "#lib/backend/backend.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { SeededRandom } from "#sim/seeded-random.ts";
 import type { Command } from "./command.ts";
 import { asCorruption } from "./corruption.ts";
@@ -18,8 +18,7 @@ import { supportedFormats } from "./format.ts";
 import { SnapshotReader } from "./snapshot.ts";
 import { Store } from "./store.ts";
 
-const root = mkdtempSync(join(tmpdir(), "trivet-corruption-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 
 const keys = Array.from({ length: 300 }, (_, at) => `/registry/kind${at % 3}/object-${at}`);
 const all = { key: "\0", end: "\0" };

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DatabaseSync } from "node:sqlite";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { forkStore, skippedRevisions } from "./fork.ts";
 import { Store } from "./store.ts";
@@ -72,11 +73,7 @@ test("a fork of the latest state continues above all earlier revisions", () => {
     store.apply(position.index + 1, 9, {
       type: "transact",
       timeMs: startMs,
-      transaction: {
-        compare: [],
-        success: [{ type: "put", key: "/a", value: Buffer.from("4") }],
-        failure: [],
-      },
+      transaction: putTransaction("/a", Buffer.from("4")),
     }),
   );
   const found = store.range({ key: "/a" }).kvs[0];
@@ -146,11 +143,7 @@ test("revision times are sampled at most once a second and compacted with their 
       store.apply(at, 1, {
         type: "transact",
         timeMs: startMs + at * 100,
-        transaction: {
-          compare: [],
-          success: [{ type: "put", key: "/k", value: Buffer.from("") }],
-          failure: [],
-        },
+        transaction: putTransaction("/k", Buffer.from("")),
       }),
     );
   }

@@ -3,28 +3,24 @@
  */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { after, describe, test } from "node:test";
+import { describe, test } from "node:test";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import * as fc from "#lib/testing/fast-check.test-support.ts";
 import type { Transaction, WatchEvent } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { Command } from "./command.ts";
 import { decodeCommand, encodeCommand } from "./command.ts";
 import { SnapshotReader } from "./snapshot.ts";
 import { FileStateDirectory, MemoryStateDirectory } from "./state-directory.ts";
 import { Store } from "./store.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "trivet-store-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory();
 
 const bytes = (text: string) => new TextEncoder().encode(text);
-const putOf = (key: string, text: string): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: bytes(text) }],
-  failure: [],
-});
+const putOf = (key: string, text: string) => putTransaction(key, bytes(text));
 
 function commandOf(transaction: Transaction): Command {
   return { type: "transact", timeMs: 0, transaction };

@@ -1,20 +1,20 @@
 /** Tests that value files never lose a referenced value, and that unused files are deleted. */
 
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readdirSync, rmSync, truncateSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, rmSync, truncateSync } from "node:fs";
 import { join } from "node:path";
 import type { DatabaseSync } from "node:sqlite";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { FatalError } from "#lib/base/errors.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { MemoryValueDisk } from "./memory-value-disk.ts";
 import { SnapshotReader } from "./snapshot.ts";
 import { Store } from "./store.ts";
 import { openDatabase } from "./tables.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "trivet-values-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory();
 
 const all = { key: "\0", end: "\0" };
 
@@ -34,7 +34,7 @@ function open(disk: MemoryValueDisk, database: DatabaseSync, onFlush?: () => voi
 
 function put(store: Store, key: string): void {
   const value = valueOf(store.revision + 1);
-  const transaction = { compare: [], success: [{ type: "put", key, value } as const], failure: [] };
+  const transaction = putTransaction(key, value);
   store.batch(() => store.apply(store.position.index + 1, 1, { type: "transact", timeMs: 0, transaction }));
 }
 
@@ -175,11 +175,7 @@ test("on a real disk, values survive a reopen, a truncated file is detected, and
     const store = new Store(path);
     for (let at = 0; at < count; at++) {
       const value = new Uint8Array(1 << 20).fill(at);
-      const transaction = {
-        compare: [],
-        success: [{ type: "put", key: `k${at}`, value } as const],
-        failure: [],
-      };
+      const transaction = putTransaction(`k${at}`, value);
       store.batch(() =>
         store.apply(store.position.index + 1, 1, { type: "transact", timeMs: 0, transaction }),
       );

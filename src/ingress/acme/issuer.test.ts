@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import type { HttpHandler } from "#lib/base/http.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -36,7 +37,7 @@ async function startCluster(t: TestContext, settings = {}) {
   const client = createClient({ transport, userAgent: "test" });
   const clock = new SimulatedClock();
   clock.aheadMs = Date.now() - clock.nowMs();
-  const deps = { client, clock, logger: { debug() {}, info() {}, warn() {}, error() {} } };
+  const deps = { client, clock, logger: silentLogger };
   const cache = new ObjectCache({ ...deps, clock: systemClock }, () => undefined);
   let issuer: AcmeIssuer | undefined;
   t.after(async () => {

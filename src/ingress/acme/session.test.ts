@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer } from "node:https";
-import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { createAuthority, issue } from "#cluster/pki/signing.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { AcmeSession } from "./session.ts";
 
 test("an existing account gets a changed email address, and stays usable if that is rejected", async (t) => {
@@ -27,8 +26,8 @@ test("an existing account gets a changed email address, and stays usable if that
     response.writeHead(statusFor(request.url, await text(request)), { location: `${url}/account` });
     response.end(JSON.stringify({ newNonce: url, newAccount: `${url}/new`, newOrder: url }));
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const url: string = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const port = await listenOnFreePort(server);
+  const url: string = `https://127.0.0.1:${port}`;
   for (const email of ["old@shop.test", "new@shop.test", "invalid"])
     await new AcmeSession(
       { directory: url, authorities: authority.certificate, email },

@@ -1,16 +1,14 @@
 import assert from "node:assert/strict";
 import * as fs from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { moveSecretFiles } from "./secret-files-migration.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
-
 function directoryWithKeys(t: TestContext): string {
-  const dir = fs.mkdtempSync(join(tmpdir(), "trivet-ingress-"));
-  t.after(() => fs.rmSync(dir, { recursive: true }));
+  const dir = temporaryDirectory(t);
   fs.mkdirSync(join(dir, "files"));
   fs.writeFileSync(join(dir, "files/0123"), "key", { mode: 0o640 });
   fs.writeFileSync(join(dir, "table-0123"), "table", { mode: 0o640 });
@@ -21,8 +19,8 @@ test("keys and tables leave the disk before the tmpfs covers them, and keep thei
   const dir = directoryWithKeys(t);
   let covered: string[] = [];
   const mount = async () => void (covered = fs.readdirSync(dir, { recursive: true, encoding: "utf8" }));
-  await moveSecretFiles(dir, logger, { isInMemory: () => false, mount });
-  await moveSecretFiles(dir, logger, { isInMemory: () => true, mount });
+  await moveSecretFiles(dir, silentLogger, { isInMemory: () => false, mount });
+  await moveSecretFiles(dir, silentLogger, { isInMemory: () => true, mount });
   assert.deepEqual(covered, ["files"]);
   assert.equal(fs.readlinkSync(join(dir, "table-0123")), "files/table-0123");
   assert.equal(fs.readFileSync(join(dir, "table-0123"), "utf8"), "table");
@@ -33,6 +31,6 @@ test("keys and tables leave the disk before the tmpfs covers them, and keep thei
 test("no key stays on the disk of a node that cannot mount a tmpfs", async (t) => {
   const dir = directoryWithKeys(t);
   const mount = () => Promise.reject(new Error("permission denied"));
-  await moveSecretFiles(dir, logger, { isInMemory: () => false, mount });
+  await moveSecretFiles(dir, silentLogger, { isInMemory: () => false, mount });
   assert.deepEqual(fs.readdirSync(dir, { recursive: true }), ["files"]);
 });

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { StatusError } from "#lib/base/errors.ts";
-import type { Logger } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { createClient } from "./client.ts";
 import { createEventRecorder } from "./event-recorder.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
@@ -11,7 +11,6 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { WorkQueue } from "#lib/async/work-queue.ts";
 
 const deployments = { group: "apps", version: "v1", plural: "deployments" };
-const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 test("builds paths, queries and headers, and turns a Status into a StatusError", async () => {
   const api = new TestApi();

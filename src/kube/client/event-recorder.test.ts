@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { createEventRecorder, eventName } from "./event-recorder.ts";
 import type { EventRecorder, EventTarget } from "./event-recorder.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 
-const silentLogger = { debug() {}, info() {}, warn() {}, error() {} };
 const pod: EventTarget = { apiVersion: "v1", kind: "Pod", name: "web", namespace: "default", uid: "web" };
 
 interface Fixture {

@@ -2,12 +2,12 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { EventSender } from "./event-sender.ts";
 
 test("keeps up with 20 events for each round trip, and starts the writes in order", async () => {
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const written: string[] = [];
-  const sender = new EventSender({ clock: systemClock, logger }, ({ name }) => {
+  const sender = new EventSender({ clock: systemClock, logger: silentLogger }, ({ name }) => {
     written.push(name);
     return nextTurn();
   });

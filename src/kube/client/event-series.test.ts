@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SeriesRecorder } from "./event-series.ts";
 import type { EventDetails } from "./event-series.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 
-const silentLogger = { debug() {}, info() {}, warn() {}, error() {} };
 const failed: EventDetails = {
   regarding: { apiVersion: "v1", kind: "Pod", name: "web", namespace: "default", uid: "web" },
   type: "Warning",

@@ -8,6 +8,7 @@ import type { TestContext } from "node:test";
 import { Worker } from "node:worker_threads";
 import { ManualAvoidance } from "#lib/base/avoided-addresses.test-support.ts";
 import type { StatusError } from "#lib/base/errors.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "./client.ts";
 import { httpsTransport } from "./https-transport.ts";
@@ -119,10 +120,10 @@ test("a connection attempt that times out leaks no socket", async (context) => {
 });
 
 test("a server that stalls in the handshake does not block requests", async (context) => {
-  const stalled = createServer((socket) => socket.resume()).listen(0, "127.0.0.1");
+  const stalled = createServer((socket) => socket.resume());
   context.after(() => stalled.close());
-  await once(stalled, "listening");
-  const endpoints = [`127.0.0.1:${(stalled.address() as AddressInfo).port}`, (await serve(context, "b")).url];
+  const port = await listenOnFreePort(stalled);
+  const endpoints = [`127.0.0.1:${port}`, (await serve(context, "b")).url];
   const client = open(context, { endpoints, connectTimeoutMs: 3_600_000 });
   assert.equal((await client.get(pods, "default", "x")).metadata.name, "b");
 });

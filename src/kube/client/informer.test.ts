@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { StatusError } from "#lib/base/errors.ts";
-import type { Clock, Logger } from "#lib/base/ports.ts";
+import type { Clock } from "#lib/base/ports.ts";
+import { clockWithFastTimers } from "#lib/testing/clocks.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
@@ -11,16 +13,8 @@ import { createInformer } from "./informer.ts";
 import type { IndexedInformer } from "./informer.ts";
 
 const pods = { group: "", version: "v1", plural: "pods" };
-const silentLogger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
 /** A clock whose timers run a thousand times faster than real time. */
-const fastClock: Clock = {
-  nowMs: () => Date.now(),
-  monotonicMs: () => performance.now() * 1000,
-  setTimer(delayMs, callback) {
-    const timer = setTimeout(callback, delayMs / 1000);
-    return { cancel: () => clearTimeout(timer) };
-  },
-};
+const fastClock: Clock = { ...clockWithFastTimers(1000), monotonicMs: () => performance.now() * 1000 };
 
 function pod(name: string, nodeName?: string): KubeObject {
   return { metadata: { name, namespace: "default" }, spec: { nodeName } };

@@ -1,23 +1,21 @@
 /** Fixtures for configuration tests: temporary files, a reloader, and an HTTPS server that the files can refer to. */
-import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import https from "node:https";
-import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import { stringify } from "yaml";
 import type { Clock } from "#lib/base/ports.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { ConfigFile } from "./input-file.ts";
 import { ConfigReloader } from "./reloader.ts";
 
 /** Returns a function that writes a text, or an object as YAML, and returns the path. */
 export function scratchFiles(t: TestContext): (name: string, content: string | object) => string {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-apiconfig-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   return (name, content) => {
     const path = join(directory, name);
     writeFileSync(path, typeof content === "string" ? content : stringify(content), { mode: 0o600 });
@@ -63,8 +61,8 @@ export async function startRemote(t: TestContext, handler: RemoteHandler) {
   );
   const close = (): void => server.close().closeAllConnections();
   t.after(close);
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const port = await listenOnFreePort(server);
+  const url = `https://127.0.0.1:${port}`;
   const kubeconfig = (user = {}, cluster: object = { "certificate-authority-data": btoa(tls.ca) }) => ({
     clusters: [{ name: "c", cluster: { server: url, ...cluster } }],
     users: [{ name: "u", user }],

@@ -3,6 +3,7 @@
  * validated, and the result is compared with the response of kube-apiserver. Each step starts from the recorded state,
  * so one difference does not cascade. Fields that admission sets are ignored.
  */
+import { isObject } from "#lib/base/json.ts";
 import { findKind } from "./all.ts";
 import { decode, normalizeObject } from "./decode.ts";
 import { copyOf } from "./equality.ts";
@@ -342,10 +343,6 @@ function differences(expected: unknown, actual: unknown, path: string, kind: Any
 
 function text(value: unknown): string {
   return (JSON.stringify(value) ?? "nothing").slice(0, 200);
-}
-
-function isObject(value: unknown): value is Json {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
 function withoutPlaceholders(value: unknown): unknown {

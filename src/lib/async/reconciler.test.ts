@@ -1,43 +1,20 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import type { Clock, Logger } from "#lib/base/ports.ts";
+import { ManualClock } from "#lib/testing/clocks.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { Reconciler } from "./reconciler.ts";
 
-const logger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-
-/** A clock that moves only when `advance` is called. */
-class ManualClock implements Clock {
-  #now = 0;
-  #timers: { dueMs: number; callback: () => void }[] = [];
-
-  nowMs(): number {
-    return this.#now;
-  }
-
-  monotonicMs(): number {
-    return this.#now;
-  }
-
-  setTimer(delayMs: number, callback: () => void) {
-    const timer = { dueMs: this.#now + delayMs, callback };
-    this.#timers.push(timer);
-    return { cancel: () => void (this.#timers = this.#timers.filter((each) => each !== timer)) };
-  }
-
-  async advance(ms: number): Promise<void> {
-    this.#now += ms;
-    const due = this.#timers.filter((timer) => timer.dueMs <= this.#now);
-    this.#timers = this.#timers.filter((timer) => timer.dueMs > this.#now);
-    for (const timer of due) timer.callback();
-    await new Promise((resolve) => setImmediate(resolve));
-  }
+/** Also lets the runs that became due proceed. */
+async function advance(clock: ManualClock, ms: number): Promise<void> {
+  clock.advance(ms);
+  await new Promise(setImmediate);
 }
 
 function start(reconcile: () => Promise<number | void>) {
   const clock = new ManualClock();
   const reconciler = new Reconciler(
-    { name: "test", clock, logger, coalesceMs: 20, resyncMs: 1000 },
+    { name: "test", clock, logger: silentLogger, coalesceMs: 20, resyncMs: 1000 },
     reconcile,
   );
   return { clock, reconciler };
@@ -49,9 +26,9 @@ test("several triggers are coalesced into one run", async () => {
     runs++;
   });
   for (let at = 0; at < 5; at++) reconciler.trigger();
-  await clock.advance(20);
+  await advance(clock, 20);
   assert.equal(runs, 1);
-  await clock.advance(500);
+  await advance(clock, 500);
   assert.equal(runs, 1);
 });
 
@@ -63,13 +40,13 @@ test("a trigger during a run causes one more run, without overlap", async () => 
     return new Promise((resolve) => gates.push(resolve));
   });
   reconciler.trigger();
-  await clock.advance(20);
+  await advance(clock, 20);
   reconciler.trigger();
-  await clock.advance(100);
+  await advance(clock, 100);
   assert.equal(runs, 1);
   gates.shift()!();
-  await clock.advance(0);
-  await clock.advance(20);
+  await advance(clock, 0);
+  await advance(clock, 20);
   assert.equal(runs, 2);
   gates.shift()!();
 });
@@ -81,7 +58,7 @@ test("a failed run is retried with backoff", async () => {
     throw new Error("no");
   });
   reconciler.trigger();
-  for (let at = 0; at < 200; at++) await clock.advance(10);
+  for (let at = 0; at < 200; at++) await advance(clock, 10);
   assert.deepEqual(failedAtMs, [20, 220, 620, 1420]);
 });
 
@@ -91,11 +68,11 @@ test("the reconciler resyncs periodically until it is closed", async () => {
     runs++;
   });
   reconciler.trigger();
-  await clock.advance(20);
-  await clock.advance(1000);
+  await advance(clock, 20);
+  await advance(clock, 1000);
   assert.equal(runs, 2);
   await reconciler.close();
-  await clock.advance(5000);
+  await advance(clock, 5000);
   assert.equal(runs, 2);
 });
 
@@ -107,10 +84,10 @@ test("runNow skips the backoff, and resolves after a run that started after the 
   void reconciler.whenIdle().then(() => finished.push("idle"));
   assert.equal(runs.length, 1);
   runs[0]!.reject(new Error("no"));
-  await clock.advance(0);
+  await advance(clock, 0);
   assert.deepEqual([runs.length, finished], [2, ["first"]]);
   runs[1]!.resolve();
-  await clock.advance(0);
+  await advance(clock, 0);
   assert.deepEqual([runs.length, finished], [2, ["first", "second", "third", "idle"]]);
 });
 
@@ -132,7 +109,7 @@ test("a run can choose the time of the next run", async () => {
   const { clock, reconciler } = start(async () => delaysMs[ranAtMs.push(clock.nowMs()) - 1]);
   void reconciler.runNow();
   await reconciler.whenIdle();
-  for (let at = 0; at < 30; at++) await clock.advance(100);
+  for (let at = 0; at < 30; at++) await advance(clock, 100);
   assert.deepEqual(ranAtMs, [0, 0, 300]);
 });
 
@@ -154,9 +131,9 @@ test("the backoff can be chosen and reset, and a repeated error is marked", asyn
     Promise.reject(new Error(failures.length < 3 ? "no" : "other")),
   );
   await reconciler.runNow();
-  for (const ms of [10, 10, 10]) await clock.advance(ms);
+  for (const ms of [10, 10, 10]) await advance(clock, ms);
   reconciler.resetBackoff();
   await reconciler.runNow();
-  await clock.advance(10);
+  await advance(clock, 10);
   assert.deepEqual(failures, ["0 false", "10 true", "30 true", "30 false", "40 true"]);
 });

@@ -1,22 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Clock } from "#lib/base/ports.ts";
+import { skippingClock } from "#lib/testing/clocks.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { resolvesWithin, retry, waitUntil, withTimeout } from "./wait.ts";
-
-/** Advances by each timer's delay without waiting. */
-function skippingClock(): Clock {
-  let nowMs = 0;
-  return {
-    nowMs: () => nowMs,
-    monotonicMs: () => nowMs,
-    setTimer(delayMs, callback) {
-      nowMs += delayMs;
-      const immediate = setImmediate(callback);
-      return { cancel: () => clearImmediate(immediate) };
-    },
-  };
-}
 
 test("waitUntil returns the first value, including 0", async () => {
   const values = [false, undefined, 0];

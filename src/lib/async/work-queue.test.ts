@@ -1,38 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ManualClock } from "#lib/testing/clocks.test-support.ts";
 import * as fc from "#lib/testing/fast-check.test-support.ts";
-import type { Clock } from "#lib/base/ports.ts";
 import { WorkQueue } from "./work-queue.ts";
-
-class ManualClock implements Clock {
-  #nowMs = 0;
-  #timers: { dueMs: number; callback: () => void }[] = [];
-
-  nowMs(): number {
-    return this.#nowMs;
-  }
-
-  monotonicMs(): number {
-    return this.#nowMs;
-  }
-
-  setTimer(delayMs: number, callback: () => void) {
-    const timer = { dueMs: this.#nowMs + delayMs, callback };
-    this.#timers.push(timer);
-    return { cancel: () => void (this.#timers = this.#timers.filter((each) => each !== timer)) };
-  }
-
-  advance(ms: number): void {
-    this.#nowMs += ms;
-    const due = this.#timers.filter((timer) => timer.dueMs <= this.#nowMs);
-    this.#timers = this.#timers.filter((timer) => timer.dueMs > this.#nowMs);
-    for (const timer of due) timer.callback();
-  }
-
-  get pending(): number {
-    return this.#timers.length;
-  }
-}
 
 test("a key is queued once, and is requeued if it was added during processing", async () => {
   const queue = new WorkQueue({ clock: new ManualClock() });

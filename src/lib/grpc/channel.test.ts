@@ -1,17 +1,16 @@
 /** Tests the client against a server of @grpc/grpc-js. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import * as http2 from "node:http2";
 import { connect, createServer } from "node:net";
 import type { Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { GrpcChannel, methodOf, unixChannel } from "./channel.ts";
 
@@ -23,8 +22,7 @@ const [kv, watch] = [
 const range = methodOf(kv, "Range");
 
 function socketPath(t: TestContext): string {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-grpc-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   return join(directory, "socket");
 }
 

@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { after, beforeEach, test } from "node:test";
+import { beforeEach, test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { nodeSearchPath } from "#ops/service/program-checks.ts";
 import { bundledRuntimeDir, cniPlugins, findCniPlugins, findExecutable, findWireguardGo } from "./paths.ts";
 
-const root = mkdtempSync(join(tmpdir(), "trivet-paths-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 const bundled = [
   "bin/runc",
   "fallback/nft",

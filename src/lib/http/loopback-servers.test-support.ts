@@ -1,9 +1,9 @@
 /** Servers on loopback for tests of HTTP clients. */
-import { once } from "node:events";
 import http from "node:http";
 import net from "node:net";
 import { pipeline } from "node:stream";
 import type { TestContext } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 
 /** Tunnels each CONNECT to `port` on loopback, whichever host it names, and responds to plain requests with their URL. */
 export async function startProxy(t: TestContext, port: number, server: net.Server = http.createServer()) {
@@ -30,6 +30,5 @@ export async function listen(t: TestContext, server: net.Server): Promise<number
     server.close();
     for (const socket of sockets) socket.destroy();
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  return (server.address() as net.AddressInfo).port;
+  return listenOnFreePort(server);
 }

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { after, test } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { createHttpServer } from "./builtin.ts";
 import { BodyTooLargeError, openRequest, RequestTimeoutError, send } from "./request.ts";
 
@@ -10,12 +9,11 @@ const server = createHttpServer((request, response) => {
   if (request.url === "/upgrade") response.writeHead(101, { connection: "upgrade", upgrade: "other" }).end();
   if (request.url === "/stalled") response.write("part");
   if (request.url === "/truncated") response.write("part", () => response.destroy());
-}).listen(0, "127.0.0.1");
-await once(server, "listening");
+});
+const port = await listenOnFreePort(server);
 after(() => server.close().closeAllConnections());
 
 function post(path: string, options = {}) {
-  const { port } = server.address() as AddressInfo;
   const request = openRequest({ protocol: "http:", host: "127.0.0.1", port, path, method: "POST" });
   return send(request, { timeoutMs: 60_000, maxBytes: 5, ...options });
 }

@@ -1,6 +1,7 @@
-/** Allocates ports for test servers whose port must be known in advance, or must stay the same across a restart. */
+/** Allocates ports for test servers. */
+import { once } from "node:events";
 import { createServer } from "node:net";
-import type { Server } from "node:net";
+import type { AddressInfo, Server } from "node:net";
 
 /**
  * The ports are below the kernel's ephemeral range (32768 and up), and each concurrent test process has its own range.
@@ -12,7 +13,16 @@ const maxProcesses = 80;
 let range: Promise<number> | undefined;
 let next = 0;
 
-/** Returns a free port on 127.0.0.1, a different one on each call. */
+/** Listens on a port that the kernel chooses, and returns the port. */
+export async function listenOnFreePort(server: Server, host = "127.0.0.1"): Promise<number> {
+  await once(server.listen(0, host), "listening");
+  return (server.address() as AddressInfo).port;
+}
+
+/**
+ * Returns a free port on 127.0.0.1, a different one on each call. It is for a server whose port must be known in advance,
+ * or must stay the same across a restart.
+ */
 export async function freePort(): Promise<number> {
   range ??= reserveRange();
   const port = (await range) + 1 + (next++ % (portsPerProcess - 1));

@@ -2,10 +2,11 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import https from "node:https";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import { test } from "node:test";
 import tls from "node:tls";
 import { createAuthority } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { connectionGuard } from "./connection-guard.ts";
 
 test("an upgraded connection is limited unless it is released", { timeout: 60_000 }, async (t) => {
@@ -17,9 +18,8 @@ test("an upgraded connection is limited unless it is released", { timeout: 60_00
     socket.on("error", () => socket.destroy()).on("end", () => socket.end("complete"));
     socket.resume().write("upgraded");
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const { port } = server.address() as AddressInfo;
   const upload = async (path: string): Promise<string> => {
     const socket = tls.connect({ host: "127.0.0.1", port, rejectUnauthorized: false });
     socket.write(`GET ${path} HTTP/1.1\r\nhost: x\r\nconnection: upgrade\r\nupgrade: test\r\n\r\n`);

@@ -5,6 +5,7 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import tls from "node:tls";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { replaceableCredentials } from "./credentials.ts";
 import type { TlsCredentials } from "./credentials.ts";
 import { strongTls } from "./server.ts";
@@ -33,9 +34,9 @@ async function start(t: TestContext) {
     );
   });
   const replace = replaceableCredentials(server, old.ca);
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const address = { host: "127.0.0.1", port: (server.address() as net.AddressInfo).port };
+  const address = { host: "127.0.0.1", port };
   const connect = (client: tls.ConnectionOptions): tls.TLSSocket => {
     const socket = tls.connect({ ...address, ...client, ca: both }).on("error", () => socket.destroy());
     t.after(() => socket.destroy());

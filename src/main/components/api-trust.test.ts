@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import http2 from "node:http2";
-import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
@@ -33,12 +32,13 @@ import { startManager } from "#control-plane/manager/manager.ts";
 import { failPendingCertificates } from "#control-plane/manager/pending-certificates.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { connectVerified } from "#lib/tls/connect.ts";
 import { clusterTrustOf, frontProxyOf, listenWithCurrentKeys, tokenKeysOf } from "./api-trust.ts";
 import { createComponentClient } from "./metrics.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const host = "127.0.0.1";
 const namespace = "/api/v1/namespaces/default";
 const authenticationMap = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication";
@@ -68,7 +68,11 @@ async function startNode(t: TestContext, position = initialPosition, backend = n
   const serviceAccounts = { issuer: "https://kubernetes", ...tokenKeysOf(currentPki.pki.trust) };
   const server = testServer({ backend, frontProxy, serviceAccounts });
   t.after(() => server.close());
-  const { address } = await listenWithCurrentKeys(server, { host, port: 0 }, { currentPki, logger });
+  const { address } = await listenWithCurrentKeys(
+    server,
+    { host, port: 0 },
+    { currentPki, logger: silentLogger },
+  );
   const send = jsonClient(server);
   await send("POST", `${namespace}/serviceaccounts`, { metadata: { name: "robot" } });
   return {
@@ -176,7 +180,7 @@ for (const isImmediate of [false, true])
       onLeadership: (callback) => backend.onLeadership(callback),
       clock: systemClock,
       random: systemRandom,
-      logger,
+      logger: silentLogger,
       nodeName: "node-1",
       clusterCidr: "10.42.0.0/16",
       serviceCidr: "10.96.0.0/16",
@@ -272,9 +276,9 @@ async function serveTls(
   const server = tls.createServer({ ...options, requestCert: true, rejectUnauthorized: false }, (socket) =>
     serve(socket.on("error", () => socket.destroy()).resume()),
   );
-  await once(server.listen(0, host), "listening");
+  const port = await listenOnFreePort(server, host);
   t.after(() => server.close());
-  return (server.address() as AddressInfo).port;
+  return port;
 }
 
 test("an aggregated API server accepts the front proxy throughout, and the old certificate until it is retired", async (t) => {

@@ -18,6 +18,7 @@ import { defaultSettings } from "#cluster/state/defaults.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { startNodeEtcdApi } from "./etcd-api.ts";
 import type { NodeEtcdApiOptions } from "./etcd-api.ts";
@@ -48,7 +49,7 @@ async function startNode(t: TestContext, backend = new MemoryBackend()) {
       monotonicMs: () => time.nowMs,
       setTimer: (_delayMs, callback) => (time.nextTimer.resolve(callback), { cancel() {} }),
     },
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
   };
   const api = await startNodeEtcdApi(options);
   t.after(async () => {

@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { existsSync, mkdirSync, rmSync } from "node:fs";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
@@ -15,6 +13,8 @@ import type { MemberRecord } from "#datastore/replica/types.ts";
 import { mayRollBackAnnotation } from "#kube/contracts/rollback.ts";
 import { Lifecycle } from "#lib/async/lifecycle.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { clusterMigrations } from "./cluster.ts";
 import type { ClusterMigrationContext } from "./cluster.ts";
@@ -23,7 +23,6 @@ import { migrateCluster } from "./migrate-cluster.ts";
 import { openNodeMigrations } from "./migrate-node.ts";
 import { nodeMigrations } from "./node.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const previousVersion = "v1.37.0+trivet.0.5.0";
 const newIdentity = identityOf(
   { dataDir: "", name: "n1", address: "192.0.2.1", failureDomain: "", ports: defaultPorts },
@@ -36,8 +35,7 @@ const newIdentity = identityOf(
 );
 
 function dataDirOf(t: TestContext, changes: Partial<NodeIdentity> = {}): string {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-migrations-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   writeIdentity(dataDir, { ...newIdentity, ...changes });
   return dataDir;
 }
@@ -46,7 +44,7 @@ test("only a new node without kept volumes starts at the last number", (t) => {
   const [fresh, old, withVolumes] = [dataDirOf(t), dataDirOf(t, { state: "ready" }), dataDirOf(t)];
   mkdirSync(nodePaths(withVolumes).storage);
   const recorded = [fresh, old, withVolumes].map((dataDir) => {
-    openNodeMigrations(dataDir, logger);
+    openNodeMigrations(dataDir, silentLogger);
     return readIdentity(dataDir)?.migrations;
   });
   assert.deepEqual(recorded, [nodeMigrations.length, undefined, undefined]);
@@ -54,7 +52,7 @@ test("only a new node without kept volumes starts at the last number", (t) => {
 
 test("a new cluster starts at the last number, and the data of a newer release is refused", async (t) => {
   const { backend, client } = new TestApi();
-  const context = { identity: newIdentity, replica: { backend }, backend, client, logger };
+  const context = { identity: newIdentity, replica: { backend }, backend, client, logger: silentLogger };
   const start = () => migrateCluster(context as unknown as ClusterMigrationContext);
   assert.ok((await start()).isFinished);
 
@@ -62,7 +60,7 @@ test("a new cluster starts at the last number, and the data of a newer release i
   await writeStored(backend, "/trivet/migrations", clusterMigrations.length + 1);
   await assert.rejects(start(), refusal);
   const dataDir = dataDirOf(t, { migrations: nodeMigrations.length + 1 });
-  assert.throws(() => openNodeMigrations(dataDir, logger), refusal);
+  assert.throws(() => openNodeMigrations(dataDir, silentLogger), refusal);
 });
 
 test("the cluster waits for each node that runs an earlier release or can return to one", async () => {
@@ -97,13 +95,15 @@ test("migrations finish without a restart, once neither the node nor the cluster
   const dataDir = dataDirOf(t);
   const { previousRelease } = nodePaths(dataDir);
   mkdirSync(previousRelease, { recursive: true });
-  const lifecycle = new Lifecycle(logger);
+  const lifecycle = new Lifecycle(silentLogger);
   t.after(() => lifecycle.close());
   const steps: unknown[] = [];
   const info = (_: string, fields?: Record<string, unknown>) => void steps.push(fields?.["reason"]);
   const list = { finish: async () => void steps.push(`finished, with link: ${existsSync(previousRelease)}`) };
   const blockers = ["an old node"];
-  finishMigrations({ dataDir, lifecycle, logger: { ...logger, info } }, [list], async () => blockers.pop());
+  finishMigrations({ dataDir, lifecycle, logger: { ...silentLogger, info } }, [list], async () =>
+    blockers.pop(),
+  );
   await until(() => steps.length === 1, "the first check");
   rmSync(previousRelease, { recursive: true });
   await until(() => steps.length === 3, "the last pass");

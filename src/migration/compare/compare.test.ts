@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer } from "node:net";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { Client } from "#kube/client/types.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { make, snapshot } from "#migration/plan/objects.test-support.ts";
 import { planMigration } from "#migration/plan/planner.ts";
 import { findDifferences, formatDifference, restrictedPorts } from "./differences.ts";
@@ -104,9 +103,8 @@ test("a port stays closed only while something that the source refused differs",
 });
 
 test("a port is observed as open or closed, on an address and on loopback", async () => {
-  const server = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
+  const server = createServer((socket) => socket.destroy());
+  const port = await listenOnFreePort(server);
   // More closed ports than are probed at a time come first, so that a failure must not end the rest.
   const probes = [...Array<number>(40).fill(1), port].flatMap((each) =>
     ["IPv4", "loopback"].map((place): Probe => ({ kind: "port", place, port: each })),

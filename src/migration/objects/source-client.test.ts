@@ -1,12 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { freePort } from "#lib/testing/free-port.test-support.ts";
+import { freePort, listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { withSourceClient } from "./source-client.ts";
 
 const directory = mkdtempDisposableSync(join(tmpdir(), "trivet-kubeconfig-"));
@@ -14,9 +12,9 @@ const echo = createServer(({ url, headers: { authorization } }, response) => {
   response
     .writeHead(authorization === "Bearer expired" ? 401 : 200)
     .end(JSON.stringify(`${url} ${authorization}`));
-}).listen(0, "127.0.0.1");
-await once(echo, "listening");
-const origin = `http://127.0.0.1:${(echo.address() as AddressInfo).port}`;
+});
+const port = await listenOnFreePort(echo);
+const origin = `http://127.0.0.1:${port}`;
 after(() => {
   echo.close();
   directory.remove();

@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
 import { writeAuthorities } from "#cluster/pki/key-state.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
 import { seal } from "#ops/backup/seal.ts";
 import type { Migration } from "./migration.ts";
@@ -15,8 +13,7 @@ import { migrationPaths, saveState } from "./state.ts";
 import type { MigrationState } from "./state.ts";
 
 test("a migration resumes after a key rotation, even if the CA key sealed its objects", async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-snapshot-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const state: MigrationState = {
     id: "1",
     phase: "write",

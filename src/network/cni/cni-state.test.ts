@@ -1,13 +1,12 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { readAttachment, removeAttachments, removeTornFiles } from "./cni-state.ts";
 
 test("results and leases that lost their content in a power cut are removed, and nothing else", async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "trivet-cni-"));
-  t.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory(t);
   const [live, dead] = ["a".repeat(64), "b".repeat(64)];
   const kept = { [`results/trivet-${live}-eth0`]: "{}", "trivet/10.42.0.2": live, "trivet/lock": "" };
   const files = {
@@ -27,8 +26,7 @@ test("results and leases that lost their content in a power cut are removed, and
 });
 
 test("a result under another network's name is Trivet's only if it has the pod bridge", async (t) => {
-  const results = mkdtempSync(join(tmpdir(), "trivet-cni-"));
-  t.after(() => rmSync(results, { recursive: true }));
+  const results = temporaryDirectory(t);
   const [own, foreign] = ["a".repeat(64), "b".repeat(64)];
   const resultOn = (name: string): object => ({
     result: { interfaces: [{ name }, { name: "eth0", sandbox: `/var/run/netns/cni-${name}` }] },

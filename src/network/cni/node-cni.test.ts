@@ -18,6 +18,7 @@ import type { TestContext } from "node:test";
 import type { HostLayout } from "#cluster/state/host-layout.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { CniSettings } from "./cni-config.ts";
 import { replaceConfig } from "./config-files.ts";
 import { prepareCni } from "./node-cni.ts";
@@ -53,7 +54,7 @@ class Host {
       directories: this.directories,
       sourceDirectories: [this.path("opt/bin"), this.path("lib")],
       clock: { ...systemClock, monotonicMs: () => this.elapsedMs },
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      logger: silentLogger,
     });
   }
 

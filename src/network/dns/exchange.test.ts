@@ -1,12 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { createServer, setDefaultCACertificates } from "node:tls";
 import { encode, streamEncode } from "dns-packet";
 
 import { createAuthority, issue } from "#cluster/pki/signing.ts";
-import { freePort } from "#lib/testing/free-port.test-support.ts";
+import { freePort, listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { exchange } from "./exchange.ts";
 import { listen } from "./listener.ts";
 import { writeRejection } from "./message.ts";
@@ -36,9 +34,8 @@ test("DNS over TLS verifies the server's name", async (t) => {
       .resume()
       .end(streamEncode({ ...query, type: "response", flags: 3 })),
   );
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const send = (name: string) =>
-    exchange(`tls://127.0.0.1:${(server.address() as AddressInfo).port}/${name}`, encode(query), t.signal);
+  const port = await listenOnFreePort(server);
+  const send = (name: string) => exchange(`tls://127.0.0.1:${port}/${name}`, encode(query), t.signal);
   assert.equal((await send("dns.example")).rcode, 3);
   for (const name of ["other.example", ""])
     await assert.rejects(send(name), { code: "ERR_TLS_CERT_ALTNAME_INVALID" });

@@ -8,6 +8,7 @@ import { decode, encode } from "dns-packet";
 import type { Answer } from "dns-packet";
 
 import { systemRandom } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { Forwarder } from "./forwarder.ts";
 import { readQuery } from "./message.ts";
@@ -106,7 +107,7 @@ async function setUp(t: TestContext, respond: (query: Buffer) => Buffer[]) {
     upstreams: [`127.0.0.1:${upstream.address().port}`],
     clock,
     random: systemRandom,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
   });
   return { forwarder, clock, received };
 }

@@ -9,13 +9,13 @@ import type { Answer, DecodedPacket, Packet } from "dns-packet";
 
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { Forwarder } from "./forwarder.ts";
 import { listen } from "./listener.ts";
 import { createResolver } from "./resolver.ts";
 import { truncate } from "./raw-reply.ts";
 import type { Service, ZoneView } from "./zone.ts";
 
-const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 const address = "127.0.0.1";
 const manyAddresses = Array.from({ length: 200 }, (_, at) => `10.42.${1 + (at >> 7)}.${at & 127}`);
 const service = (name: string, spec: object): Service => ({
@@ -80,11 +80,11 @@ before(async () => {
         upstreams: [`${address}:${upstreamPort}`],
         clock: systemClock,
         random: systemRandom,
-        logger: quiet,
+        logger: silentLogger,
       }),
       clock: systemClock,
       random: systemRandom,
-      logger: quiet,
+      logger: silentLogger,
     }),
   );
   closers.push(upstream.close, server.close, () => new Promise((resolve) => silent.close(() => resolve())));

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { testServer } from "#apiserver/server/server.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { createInformer } from "#kube/client/informer.ts";
@@ -10,7 +11,6 @@ import { namespace, publishEndpoint, slices } from "./kube-dns.ts";
 import { deleteNodeSlices } from "./node-slices-migration.ts";
 import { publishSharedSlice } from "./shared-slice.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const dnsServiceIP = "10.96.0.10";
 
 test("a shared slice replaces the per-node slices, is then refreshed, and returns after a deletion", async () => {
@@ -25,9 +25,15 @@ test("a shared slice replaces the per-node slices, is then refreshed, and return
     await admin.create({ group: "", version: "v1", plural: "nodes" }, { metadata: { name } });
     await publishEndpoint(admin, name, dnsServiceIP);
   }
-  const informer = createInformer({ client: admin, clock, logger, resource: slices, namespace });
+  const informer = createInformer({
+    client: admin,
+    clock,
+    logger: silentLogger,
+    resource: slices,
+    namespace,
+  });
   cleanUp.defer(() => informer.stop());
-  const options = { client: admin, nodeName: "n1", dnsServiceIP, clock, logger };
+  const options = { client: admin, nodeName: "n1", dnsServiceIP, clock, logger: silentLogger };
   cleanUp.adopt(publishSharedSlice(options, informer), (each) => each.close());
   const names = () =>
     informer

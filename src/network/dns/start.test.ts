@@ -6,6 +6,7 @@ import { decode, encode } from "dns-packet";
 
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { Metrics } from "#lib/base/metrics.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
@@ -156,7 +157,7 @@ async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {
     hostSearches: () => Promise.resolve(["lan"]),
     avoids: () => false,
     clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + host.aheadMs },
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
     metrics,
   });
   t.after(() => server.close());

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { decode, encode } from "dns-packet";
 
 import { systemRandom } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { UpstreamPool } from "./upstream-pool.ts";
 
@@ -68,7 +69,7 @@ function simulate(
     isParallel: () => isParallel,
     clock,
     random: systemRandom,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
     exchange: (server, packet, signal) =>
       new Promise((resolve, reject) => {
         const reply = {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { HostListeners, parseListeners } from "./listeners.ts";
 
 const table = (...rows: string[]) =>
@@ -31,9 +31,8 @@ test("a port is in use if a process listens on the wildcard address or on the no
 });
 
 test("a port stays reserved for a while after it is closed, even across a node restart", async () => {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const port = `${(server.address() as AddressInfo).port}/TCP`;
+  const server = createServer();
+  const port = `${await listenOnFreePort(server)}/TCP`;
   const listeners = new HostListeners(["1/UDP"]);
   const busyAt = (nowMs: number) => listeners.filterBusy([port, "1/UDP", "2/UDP"], ["127.0.0.1"], nowMs);
   assert.deepEqual(await busyAt(0), [port, "1/UDP"]);

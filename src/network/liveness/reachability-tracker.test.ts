@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import type { Reachability } from "#kube/contracts/host-reachability.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { ReachabilityTracker } from "./reachability-tracker.ts";
 
@@ -57,7 +58,7 @@ test("a node's probation ends early when another node fails", () => {
 
 function cluster() {
   const clock = new SimulatedClock();
-  const machines = new ReachabilityTracker(clock, { debug() {}, info() {}, warn() {}, error() {} });
+  const machines = new ReachabilityTracker(clock, silentLogger);
   const setReach = (index: number, reach: Reachability) => {
     const tunnelIP = `10.42.${index}.0`;
     machines.setReach(

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { compileIPv6Ban } from "#network/policy/compile-policies.ts";
 import { ProcessError, run as runProcess } from "#lib/host/subprocess.ts";
 import type { Runner } from "#network/kernel/tools.ts";
@@ -9,7 +10,6 @@ import { emptyRuleset, renderRuleset } from "./ruleset.ts";
 import type { Ruleset } from "./ruleset.ts";
 import { Quarantine } from "./quarantine.ts";
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const table = "ip test";
 
 function withRule(rule: string): Ruleset {
@@ -25,7 +25,7 @@ function fakeNft() {
     nft.exists = true;
     return "";
   };
-  return { nft, applier: new RulesetApplier(run, logger, () => (nft.exists ? 1n : undefined)) };
+  return { nft, applier: new RulesetApplier(run, silentLogger, () => (nft.exists ? 1n : undefined)) };
 }
 
 test("the first apply writes the whole table, and later ones write only differences", async () => {
@@ -60,7 +60,7 @@ test("the IPv6 table is not considered lost after the last NetworkPolicy is dele
   };
   const readHandle = (_table: string, chain: string) =>
     written?.chains.get(chain)?.rules.length ? 1n : undefined;
-  const applier = new RulesetApplier(run, logger, readHandle);
+  const applier = new RulesetApplier(run, silentLogger, readHandle);
   await applier.apply(desired);
 
   desired = compileIPv6Ban([]);

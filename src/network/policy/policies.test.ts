@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { createInformer } from "#kube/client/informer.ts";
@@ -12,8 +13,6 @@ import * as resources from "#kube/kinds/resources.ts";
 import type { Node, Pod } from "#network/state/objects.ts";
 import { PolicyController } from "./policies.ts";
 import { SandboxAddresses } from "./sandbox-addresses.ts";
-
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 test("a selected pod waits for its own rules, and other pods do not wait", async (t) => {
   const { state, protect, advance } = await start(t, true);
@@ -144,11 +143,11 @@ async function start(t: TestContext, isReachable: boolean) {
     metadata: { name: "default" },
   });
   state.isReachable = isReachable;
-  const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  const nodes = createInformer<Node>({ client, clock, logger: silentLogger, resource: resources.nodes });
   const policies = new PolicyController({
     client,
     clock,
-    logger,
+    logger: silentLogger,
     nodes,
     node: { name: "n1", families: ["IPv4"], clusterCidr: "10.42.0.0/16", ownServiceIPs: [] },
     readHandle: () => 1n,

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { testServer } from "#apiserver/server/server.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { createInformer } from "#kube/client/informer.ts";
@@ -12,8 +13,6 @@ import { controlPlaneNodeUser } from "#kube/contracts/node-identity.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import type { Node } from "./objects.ts";
 import { ProblemReporter } from "./problem-reporter.ts";
-
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 test("unapplied rules are reported as a Node condition and a cluster problem until they are applied", async () => {
   await using cleanUp = new AsyncDisposableStack();
@@ -27,13 +26,13 @@ test("unapplied rules are reported as a Node condition and a cluster problem unt
     metadata: { name: "n1" },
     status: { conditions: [{ type: "Ready", status: "True" }] },
   });
-  const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  const nodes = createInformer<Node>({ client, clock, logger: silentLogger, resource: resources.nodes });
   cleanUp.defer(() => nodes.stop());
   const subjects = { apiVersion: "v1", kind: "Service", informer: new Map() };
   const reporter = new ProblemReporter(networkConditions.services, subjects, {
     client,
     clock,
-    logger,
+    logger: silentLogger,
     node: { name: "n1" },
     nodes,
   });

@@ -1,19 +1,18 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, utimesSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdtempSync, utimesSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { validateReport } from "./directory.ts";
 import { NodeKeys } from "./keys.ts";
 import { revokeNode } from "#cluster/pki/node-credentials.ts";
 import { DirectoryCache } from "./directory-cache.ts";
 import { Registrar } from "./registrar.ts";
 
-const scratch = mkdtempSync(join(tmpdir(), "trivet-wireguard-"));
-after(() => rmSync(scratch, { recursive: true }));
-const quiet = { debug() {}, info() {}, warn() {}, error() {} };
+const scratch = temporaryDirectory();
 const dataDir = () => mkdtempSync(join(scratch, "node-"));
 const registrarOf = (cache: DirectoryCache) =>
   new Registrar(new MemoryBackend(), cache, ["10.42.0.0/16"], systemClock);
@@ -21,7 +20,7 @@ const report = { addresses: ["192.0.2.1"], publicKey: new NodeKeys(dataDir()).in
 
 test("only an admitted node can report, and not with another node's address or key, or with a pod address", async () => {
   const dir = dataDir();
-  const registrar = registrarOf(new DirectoryCache(dir, quiet));
+  const registrar = registrarOf(new DirectoryCache(dir, silentLogger));
   await assert.rejects(registrar.report("a", report), /there is no node "a"/);
   await registrar.admit("a", "worker", "192.0.2.1");
   await registrar.report("a", report);
@@ -43,7 +42,7 @@ test("only an admitted node can report, and not with another node's address or k
       registrar.report("b", { ...report, addresses: [address] }),
       /is not a valid node address/,
     );
-  assert.deepEqual(new DirectoryCache(dir, quiet).directory.nodes[0], {
+  assert.deepEqual(new DirectoryCache(dir, silentLogger).directory.nodes[0], {
     name: "a",
     role: "worker",
     ...report,
@@ -51,7 +50,7 @@ test("only an admitted node can report, and not with another node's address or k
 });
 
 test("a directory that is restored from a backup replaces a newer cached one", async () => {
-  const cache = new DirectoryCache(dataDir(), quiet);
+  const cache = new DirectoryCache(dataDir(), silentLogger);
   await registrarOf(cache).admit("later", "worker", "192.0.2.1");
   await registrarOf(cache).refresh();
   assert.deepEqual(cache.directory.nodes, []);
@@ -86,7 +85,7 @@ test("a key is rotated after a week and used only once it is published, even acr
 
 test("a removed control-plane node does not list itself again", async () => {
   const backend = new MemoryBackend();
-  const registrar = new Registrar(backend, new DirectoryCache(dataDir(), quiet), [], systemClock);
+  const registrar = new Registrar(backend, new DirectoryCache(dataDir(), silentLogger), [], systemClock);
   await revokeNode(backend, "a", 1);
   await assert.rejects(registrar.putOwn({ name: "a", role: "control-plane", ...report }), /was removed/);
 });

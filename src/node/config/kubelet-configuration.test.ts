@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { watchSettings } from "./watch-settings.ts";
 import { parseKubeletConfiguration } from "./kubelet-configuration.ts";
 import { LiveSettings } from "./settings.ts";
@@ -66,7 +67,7 @@ test("reports an invalid change and keeps the last valid settings, even after a 
       path,
       lastValidPath,
       clock,
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      logger: silentLogger,
       node: "n1",
       onEvent: (_type, reason) => events.push(reason),
       check: ({ maxPods }) => assert.ok(maxPods < 1000),

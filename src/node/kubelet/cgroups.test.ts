@@ -1,17 +1,16 @@
 /** Tests the values written to cgroup v1 and v2 hierarchies, which are simulated by plain directories. */
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { Cgroups } from "./cgroups.ts";
 import { requestsOf } from "./plan/admission.ts";
 import { container, podOf } from "./plan/pod-fixture.test-support.ts";
 
 function fakeHierarchy(context: TestContext, controllersOfV2?: string) {
-  const root = mkdtempSync(join(tmpdir(), "trivet-cgroups-"));
-  context.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory(context);
   if (controllersOfV2) writeFileSync(join(root, "cgroup.controllers"), `${controllersOfV2}\n`);
   return {
     root,

@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import type { RuntimeClient } from "./cri/runtime-client.ts";
 import { runHook } from "./hooks.ts";
 
@@ -12,9 +11,8 @@ test("an HTTPS hook falls back to HTTP without its Authorization header", async 
     seen.push(url, headers.authorization, headers["why"]);
     response.end();
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const { port } = server.address() as AddressInfo;
   const httpHeaders = ["Authorization", "Why"].map((name) => ({ name, value: "given" }));
   await runHook({
     handler: { httpGet: { scheme: "HTTPS", port, path: "/drain", httpHeaders } },
@@ -38,10 +36,10 @@ test("an HTTP hook lasts until its response has ended", async (t) => {
       response.end();
     }, 50);
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
   await runHook({
-    handler: { httpGet: { port: (server.address() as AddressInfo).port } },
+    handler: { httpGet: { port } },
     container: { name: "main" },
     containerId: "",
     podIp: "127.0.0.1",

@@ -1,9 +1,7 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { beforeEach, describe, test } from "node:test";
 import { GrpcError } from "#lib/grpc/errors.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { RuntimeImage } from "./cri/messages.ts";
@@ -151,8 +149,7 @@ describe("ImagePuller", () => {
   });
 
   test("denies other pods an image whose pull hangs, unless the local image is an import", async (t) => {
-    const directory = mkdtempSync(join(tmpdir(), "puller-"));
-    t.after(() => rmSync(directory, { recursive: true }));
+    const directory = temporaryDirectory(t);
     const settings = () => defaultSettings;
     let imported: { node: string } | undefined = undefined;
     const records = new PullRecords({

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { runWithClock } from "#ops/upgrade/cluster.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { podOf } from "./plan/pod-fixture.test-support.ts";
@@ -10,7 +11,7 @@ test("a pull secret whose name is malformed counts as missing, and does not bloc
   const api = new TestApi();
   api.put("secrets", { metadata: { namespace: "shop", name: "good" } });
   const clock = new SimulatedClock();
-  const references = new ReferenceCache(api.client, clock, { debug() {}, info() {}, warn() {}, error() {} });
+  const references = new ReferenceCache(api.client, clock, silentLogger);
   t.after(() => references.close());
   const use = (...names: string[]) =>
     references.use(podOf({ imagePullSecrets: names.map((name) => ({ name })) }));

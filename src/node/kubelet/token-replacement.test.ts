@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import type { Client } from "#kube/client/types.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { AgentContext } from "./context.ts";
 import { AgentPaths } from "./paths.ts";
 import { replacePodTokens } from "./token-replacement.ts";
@@ -38,8 +38,7 @@ test("does not give up on pods because the API is unavailable", async (t) => {
 });
 
 async function setUp(t: TestContext) {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-tokens-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const api = { key: "old", isUp: true, deletedAccount: "" };
   let elapsedMs = 0;
   const clock: Clock = { ...systemClock, monotonicMs: () => elapsedMs };

@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Plugin, PluginHandler } from "./handshake.ts";
@@ -71,9 +72,8 @@ async function setUp(t: TestContext) {
     },
     deregister: async ({ name }) => void log.push(`-${name}`),
   };
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const handlers = { Test: async () => handler };
-  const registry = new PluginRegistry({ directory, handlers, clock: systemClock, logger });
+  const registry = new PluginRegistry({ directory, handlers, clock: systemClock, logger: silentLogger });
   t.after(() => registry.close());
   t.after(() => rm(directory, { recursive: true }));
   const serve = async (file: string, plugin: Partial<Plugin>) => {

@@ -1,10 +1,11 @@
 import assert from "node:assert/strict";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { container, podOf } from "#node/kubelet/plan/pod-fixture.test-support.ts";
 import { serveOnSocket } from "#node/plugin-registry/plugin-server.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
@@ -25,25 +26,18 @@ const gpu = "x.test/gpu";
 const gpuPod = (uid: string) =>
   podOf({ containers: [container("main", { resources: { limits: { [gpu]: "1" } } })] }, { uid });
 
-function tempDir(t: TestContext): string {
-  const directory = mkdtempSync(join(tmpdir(), "hardware-"));
-  t.after(() => rmSync(directory, { recursive: true }));
-  return directory;
-}
-
 async function setUp(t: TestContext) {
   const stack = new AsyncDisposableStack();
   t.after(() => stack.disposeAsync());
-  const kubeletDir = tempDir(t);
+  const kubeletDir = temporaryDirectory(t);
   const [clock, api] = [new SimulatedClock(), new TestApi()];
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const path = join(kubeletDir, "hardware.json");
   const open = async (bootId: string) =>
     new ResourceManagers(
       {
         client: api.client,
         clock,
-        logger,
+        logger: silentLogger,
         nodeName: "n",
         kubeletDir,
         bootId,
@@ -54,7 +48,7 @@ async function setUp(t: TestContext) {
         onDriver() {},
         onCpus: () => Promise.resolve(),
       },
-      await Checkpoint.open(path, logger),
+      await Checkpoint.open(path, silentLogger),
     );
   const node = {
     stack,
@@ -294,7 +288,7 @@ test("a recreated ResourceClaim is prepared only after its predecessor has been 
 });
 
 test("CDI: the later directory wins, an invalid file is skipped, and an unknown device is reported", async (t) => {
-  const [etc, run] = [tempDir(t), tempDir(t)];
+  const [etc, run] = [temporaryDirectory(t), temporaryDirectory(t)];
   const spec = (value: string) =>
     `kind: x.test/d\ndevices: [{name: "0", containerEdits: {env: [A=${value}], deviceNodes: [{path: /dev/null}]}}]`;
   writeFileSync(join(etc, "a.yaml"), spec("etc"));
@@ -314,7 +308,7 @@ test("CDI: the later directory wins, an invalid file is skipped, and an unknown 
 });
 
 test("huge pages are read by size, and a size that is not requested has a limit of zero", (t) => {
-  const root = tempDir(t);
+  const root = temporaryDirectory(t);
   for (const [kibibytes, count] of [
     [64, 0],
     [2048, 3],

@@ -1,10 +1,10 @@
 /** Tests behaviour that takes minutes on a real node, with a fake plugin. `e2e/storage/csi` covers the rest. */
 import assert from "node:assert/strict";
-import { mkdir, mkdtemp, readdir, rm, stat, symlink, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, readdir, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { VolumeLayout } from "./layout.ts";
 import { MountedVolume } from "./mounted-volume.ts";
 import type { MountedVolumeContext } from "./mounted-volume.ts";
@@ -180,8 +180,7 @@ async function publishInline(t: TestContext) {
 }
 
 async function setUp(t: TestContext) {
-  const directory = await mkdtemp(join(tmpdir(), "volume-"));
-  t.after(() => rm(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const claim: Claim = {
     metadata: { name: "web", uid: "1", namespace: "default" },
     spec: { accessModes: ["ReadWriteMany"] },

@@ -1,12 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createSecureServer } from "node:http2";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { listen } from "#lib/http/loopback-servers.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { chainCases } from "#lib/tls/chains.test-support.ts";
 import { withBackup } from "#ops/backup/node-backup.ts";
 import { callManagement } from "./management-client.ts";
@@ -43,8 +43,7 @@ async function startBusyNode(t: TestContext, handshakeMs: number) {
   const server = createSecureServer(identity, (_, response) => response.end('{"ok":true}'));
   server.on("connection", () => t.mock.timers.tick(handshakeMs));
   const endpoint = `https://127.0.0.1:${await listen(t, server)}`;
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-busy-node-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const kubeconfig = {
     clusters: [{ name: "local", cluster: { server: endpoint, "insecure-skip-tls-verify": true } }],
     contexts: [{ name: "local", context: { cluster: "local" } }],

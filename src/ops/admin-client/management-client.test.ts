@@ -1,8 +1,7 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer } from "node:http2";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { callManagementOver } from "./management-client.ts";
 
 test("a call succeeds although the node is unresponsive for several seconds", async (t) => {
@@ -13,7 +12,7 @@ test("a call succeeds although the node is unresponsive for several seconds", as
     response.end('"done"');
   });
   t.after(() => void server.close());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const endpoints = [`http://127.0.0.1:${(server.address() as AddressInfo).port}`];
+  const port = await listenOnFreePort(server);
+  const endpoints = [`http://127.0.0.1:${port}`];
   assert.equal(await callManagementOver({ endpoints }, "POST", "drill/writes", {}), "done");
 });

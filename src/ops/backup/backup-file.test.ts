@@ -1,15 +1,13 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { PassThrough, Readable } from "node:stream";
 import { test } from "node:test";
 import { writeBackup } from "#datastore/replica/backup/backup-file.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { fileInput, writeBackupFile, verifyBackupInput } from "./backup-file.ts";
 
 test("if two backups write to one file, the first does not publish the second's partial file", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-backup-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const file = join(directory, "cluster");
   const position = { timeMs: 0, revision: 1, compactRevision: 0, index: 1, term: 1 };
   const header = { ...position, trivet: "0.3.0", clusterId: "c", confirmed: true, members: [] };

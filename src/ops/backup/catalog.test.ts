@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { test } from "node:test";
@@ -10,12 +9,12 @@ import type { Authorities } from "#cluster/pki/authorities.ts";
 import { writeAuthorities } from "#cluster/pki/key-state.ts";
 import { writeBackup } from "#datastore/replica/backup/backup-file.ts";
 import { writeReplicaIdentity } from "#datastore/replica/identity-file.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { findBackup } from "./catalog.ts";
 import { backupFileName, nameBackup } from "./names.ts";
 
 test("latest follows a cluster through restores, but never chooses an unrelated cluster's backup", async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-catalog-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   for (const name of ["backups", "replica"]) mkdirSync(join(dataDir, name));
   const become = (clusterId: string): void =>
     writeReplicaIdentity(join(dataDir, "replica"), { format: 1, clusterId, memberId: "1", peers: [] });

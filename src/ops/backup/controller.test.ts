@@ -6,6 +6,7 @@ import { testServer } from "#apiserver/server/server.test-support.ts";
 import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
 import { initialPosition, phases } from "#cluster/pki/phases.ts";
 import { trustOf } from "#cluster/pki/trust.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { BackupJob } from "./take.ts";
 import { createClient } from "#kube/client/client.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
@@ -222,7 +223,6 @@ async function setUp(t: TestContext) {
   const jobs: BackupJob[] = [];
   let position = initialPosition;
   const storage = { state: "healthy" };
-  const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
   const start = (node: string, isLeader: boolean): BackupController => {
     const run: BackupControllerOptions["run"] = async (job, signal) => {
       jobs.push(job);
@@ -236,7 +236,7 @@ async function setUp(t: TestContext) {
       node,
       client,
       clock,
-      logger,
+      logger: silentLogger,
       run,
       trust: () => trustOf({ position, generations }),
       hasExternalKey: true,

@@ -1,6 +1,5 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
@@ -8,6 +7,8 @@ import { createAuthorities } from "#cluster/pki/authorities.ts";
 import { initialPosition } from "#cluster/pki/phases.ts";
 import type { Phase } from "#cluster/pki/phases.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { DailyBackups } from "./daily.ts";
 import { listBackups, openStorage } from "./destination.ts";
 import { localDestination } from "./policy.ts";
@@ -106,8 +107,7 @@ test("nothing is taken while daily backups are off, not even for a rotation", as
 });
 
 function setUp(t: TestContext) {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-daily-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const storage = openStorage(localDestination, dataDir);
   const node = {
     position: initialPosition,
@@ -128,7 +128,7 @@ function setUp(t: TestContext) {
           return { cancel: ignore };
         },
       },
-      logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+      logger: silentLogger,
       isEnabled: () => true,
       clusterId: async () => "1111111111111111",
       trust: () => ({ ...trustOf(settledState(keys)), position: node.position }),

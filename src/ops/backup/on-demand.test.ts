@@ -6,6 +6,7 @@ import { createAuthorities } from "#cluster/pki/authorities.ts";
 import { CurrentPki } from "#cluster/pki/current-pki.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { defaultPolicy } from "./policy.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
@@ -79,7 +80,7 @@ async function startNode(t: TestContext, reachReplica = () => Promise.resolve())
       transport: (request) => api.handler({ ...request, user: admin }),
       userAgent: "test",
     }),
-    logger: { debug: ignore, info: ignore, warn: ignore, error: ignore },
+    logger: silentLogger,
     replica: { status: () => reachReplica().then(() => status as ReplicaStatus), onStatus: () => ignore },
   });
   t.after(() => backups.close().then(() => api.close()));

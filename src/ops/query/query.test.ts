@@ -1,14 +1,12 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Store } from "#datastore/store/store.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { runQuery } from "./query.ts";
 
 test("a query runs in a child process, which is killed on timeout", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-query-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const path = join(directory, "state.db");
   const store = new Store(path);
   store.batch(() => store.apply(1, 1, undefined));

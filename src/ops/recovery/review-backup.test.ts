@@ -1,8 +1,6 @@
 /** Restores backups of a real replica that has revoked nodes, users and keys since. */
 import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
-import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { connect, createServer } from "node:tls";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -31,6 +29,8 @@ import { identityPath, readIdentity } from "#cluster/state/identity.ts";
 import { writeStored } from "#cluster/state/stored-json.ts";
 import { startReplica } from "#datastore/replica/start-replica.ts";
 import type { ReplicaOptions } from "#datastore/replica/types.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { BackupInput } from "#ops/backup/backup-file.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import { reviewBackup } from "./review-backup.ts";
@@ -225,8 +225,7 @@ test("new keys replace CAs that have expired", async (t) => {
   await using server = createServer({ cert: apiChain(pki), key: pki.apiServer.key }, (socket) =>
     socket.end("ok"),
   );
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const { port } = server.address() as AddressInfo;
+  const port = await listenOnFreePort(server);
   assert.equal(await text(connect(port, "127.0.0.1", { ca: pki.trust.bundles.cluster })), "ok");
 });
 
@@ -282,7 +281,7 @@ async function open(t: TestContext, dataDir: string, mode: ReplicaOptions["mode"
     listen: { host: "127.0.0.1", port: 0 },
     tls: peerTls(pki),
     mode,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
   });
   t.after(() => replica.stop());
   return replica;

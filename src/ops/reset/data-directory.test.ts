@@ -1,24 +1,14 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { isWritableByOthers } from "#cluster/state/private-directory.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { purgeList, removeDataDirectory, withDataDirectory } from "./data-directory.ts";
 
 const node = ["node.json", "node.json.new", "pki/ca.key", "replica/replica.json", "registry/blobs/a"];
@@ -29,8 +19,7 @@ const userData = [
 const everything = { keepVolumes: false };
 
 function directoryWith(t: TestContext, files: string[]): string {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-data-"));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   write(directory, files);
   return directory;
 }

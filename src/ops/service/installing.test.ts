@@ -1,13 +1,13 @@
 /** Tests how the launcher and `up` install missing dependencies, with fake apt-get and npm scripts. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { findCniPlugins, findExecutable } from "#lib/host/paths.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { wasInstalledByTrivet } from "./idle-containerd.ts";
 
 const skip = findExecutable("dpkg") === undefined && needs.debianPackages;
@@ -141,8 +141,7 @@ function fakeClone(t: TestContext, programs: Record<string, string>) {
 }
 
 function fakeHost(t: TestContext, programs: Record<string, string>) {
-  const dir = mkdtempSync(join(tmpdir(), "trivet-installing-"));
-  t.after(() => rmSync(dir, { recursive: true }));
+  const dir = temporaryDirectory(t);
   for (const [name, script] of Object.entries(programs)) {
     mkdirSync(dirname(join(dir, name)), { recursive: true });
     writeFileSync(join(dir, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });

@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { missingPackages, programProblems } from "./program-checks.ts";
 
 /** Returns a search on a host that has every program except the `missing` ones. */
 function hostWith(t: TestContext, versions: Record<string, string>, missing: string[] = []) {
-  const directory = mkdtempSync(join(tmpdir(), "trivet-programs-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   for (const [name, output] of Object.entries(versions))
     writeFileSync(join(directory, name), `#!/bin/sh\necho '${output.replaceAll("DIRECTORY", directory)}'\n`, {
       mode: 0o755,

@@ -1,11 +1,9 @@
 /** Creates a stopped node with real keys, and a command context that records its output. */
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { createCluster } from "#cluster/membership/join.ts";
 import { ensureNodePki } from "#cluster/pki/pki.ts";
 import { defaultPorts, defaultSettings } from "#cluster/state/defaults.ts";
 import type { CommandContext } from "#cli/shared/context.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 
 export async function stoppedNode(
   t: {
@@ -13,8 +11,7 @@ export async function stoppedNode(
   },
   ports = defaultPorts,
 ): Promise<{ dataDir: string; context: CommandContext; printed: string[] }> {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-cli-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const node = { dataDir, name: "n1", address: "127.0.0.1", failureDomain: "", ports };
   await ensureNodePki(dataDir, await createCluster(node, defaultSettings), Date.now());
   const printed: string[] = [];

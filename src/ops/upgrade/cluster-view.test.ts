@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:http2";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import { openClusterView } from "./cluster-view.ts";
 
@@ -17,8 +16,8 @@ test("an API server's version and status are validated, and may have later field
     response.end(JSON.stringify(responses[url] ?? { metadata: {}, items: [] }));
   });
   t.after(() => void server.close());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const apiAddress = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const port = await listenOnFreePort(server);
+  const apiAddress = `http://127.0.0.1:${port}`;
   const { dataDir } = await stoppedNode(t);
   writeFileSync(join(dataDir, "kubeconfig"), formatKubeconfig({ name: "t", user: "u", server: apiAddress }));
   const member = { name: "n1", id: "1", address: "", apiAddress, role: "voter", failureDomain: "" };

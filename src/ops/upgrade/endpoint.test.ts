@@ -1,12 +1,11 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer } from "node:https";
-import type { AddressInfo } from "node:net";
 import { duplexPair, Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import type { TLSSocket } from "node:tls";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { emptyClusterView, witnessEndpoint } from "./cluster-view.ts";
 import { factsOf } from "./cluster.test-support.ts";
 import { acceptUpgrade } from "./endpoint.ts";
@@ -30,8 +29,8 @@ test("the endpoint rejects the API server, nodes, the right name in the wrong gr
   const server = createServer({ ...node, requestCert: true, rejectUnauthorized: false });
   server.on("upgrade", (_request, socket) => acceptUpgrade("/nowhere", socket as TLSSocket));
   t.after(() => server.close());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const endpoint = { name: "n1", host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+  const port = await listenOnFreePort(server);
+  const endpoint = { name: "n1", host: "127.0.0.1", port };
   const foreign = { ...(await issueCredentials(await createAuthority("other", 1))), ca };
   for (const key of [
     node,
@@ -61,8 +60,8 @@ test("the inspection names a node that does not answer as unreachable, but not o
   const clients: NodeSteps[] = [];
   for (const [name, server] of Object.entries({ other, down })) {
     t.after(() => server.close());
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    const endpoint = { name, host: "127.0.0.1", port: (server.address() as AddressInfo).port };
+    const port = await listenOnFreePort(server);
+    const endpoint = { name, host: "127.0.0.1", port };
     clients.push(remoteSteps(name, () => connectToUpgradeEndpoint(endpoint, credentials)));
   }
   const release = { version: "1.1.0", targetFor: () => assert.fail() };

@@ -9,18 +9,17 @@ import {
   createReadStream,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readFileSync,
   realpathSync,
   renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { version as ownVersion } from "#lib/base/version.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { ensureOwnRelease, ReleaseStore } from "#release/release-store.ts";
 import { ownTree, versionOfTree } from "#release/tree.ts";
 import { readPackage } from "#release/unpack.ts";
@@ -39,8 +38,7 @@ import type { LocalReleases } from "./staging.ts";
 import { switchesWhileStopped, switchStoppedNode } from "./stopped-node.ts";
 
 function scratch(t: TestContext): string {
-  const directory = realpathSync(mkdtempSync(join(tmpdir(), "trivet-staging-")));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = realpathSync(temporaryDirectory(t));
   return directory;
 }
 

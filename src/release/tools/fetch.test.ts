@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { findNewestInIndex } from "./conda.ts";
 import { fetchTool } from "./fetch.ts";
 import { startMirror } from "./mirror.test-support.ts";
@@ -13,8 +13,7 @@ import type { Tool } from "./origins.ts";
 
 async function start(context: TestContext, tool: Tool) {
   const mirror = await startMirror(context);
-  const directory = mkdtempSync(join(tmpdir(), "trivet-fetch-"));
-  context.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(context);
   const lines: string[] = [];
   async function fetchAndRead(environment = mirror.environment): Promise<string> {
     await fetchTool(tool, join(directory, tool), { environment, report: (line) => lines.push(line) });

@@ -1,13 +1,12 @@
 /** A loopback web server that imitates the download sites of Kubernetes, Helm and conda-forge. */
 import { hash } from "node:crypto";
-import { once } from "node:events";
 import { createServer } from "node:http";
 import type { RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 import type { TestContext } from "node:test";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { pack } from "tar-stream";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { condaOrigin, officialOrigin } from "./origins.ts";
 import type { Tool } from "./origins.ts";
 
@@ -22,9 +21,9 @@ export async function startMirror(context: TestContext) {
     if (typeof file === "function") file(request, response);
     else response.writeHead(file === undefined ? 404 : 200).end(file);
   });
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   context.after(() => server.close().closeAllConnections());
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const url = `http://127.0.0.1:${port}`;
   const environment = {
     TRIVET_KUBERNETES_MIRROR: `${url}/kubernetes`,
     TRIVET_HELM_MIRROR: `${url}/helm`,

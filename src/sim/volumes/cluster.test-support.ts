@@ -12,6 +12,7 @@ import type { KeyValue } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { removeDataDirectory, withDataDirectory } from "#ops/reset/data-directory.ts";
 import { buildUndoPlan } from "#ops/undo/request.ts";
 import type { UndoFlags, Verb } from "#ops/undo/request.ts";
@@ -24,7 +25,7 @@ import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
 import { StorageCallHandler } from "#storage/local/node/call-handler.ts";
-import { FakeQuotas, quiet as logger } from "#storage/local/node/fakes.test-support.ts";
+import { FakeQuotas } from "#storage/local/node/fakes.test-support.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import { storageControllers } from "#storage/local/plan/controllers.ts";
@@ -90,7 +91,7 @@ export class VolumeCluster {
       monotonicMs: () => this.#clock.monotonicMs() + this.#nodeAheadMs,
       setTimer: (delayMs, callback) => this.#clock.setTimer(delayMs, callback),
     };
-    this.store = new VolumeStore({ directory, clock, logger, tools, quotas: new FakeQuotas() });
+    this.store = new VolumeStore({ directory, clock, logger: silentLogger, tools, quotas: new FakeQuotas() });
     this.client = this.#clientWith((call) => call());
   }
 
@@ -230,7 +231,7 @@ export class VolumeCluster {
     const server = testServer({ backend, clock, random });
     await server.ready();
     const directory = mkdtempSync(join(this.#directory, "undo"));
-    const recorder = new Recorder({ backend, directory, clock: systemClock, logger });
+    const recorder = new Recorder({ backend, directory, clock: systemClock, logger: silentLogger });
     await recorder.catchUp();
     this.#plane = { backend, server, recorder, directory };
     this.#plane.manager = startManager({
@@ -240,7 +241,7 @@ export class VolumeCluster {
       onLeadership: (callback) => backend.onLeadership(callback),
       clock,
       random,
-      logger: { ...logger, error: (...args) => void this.errors.push(JSON.stringify(args)) },
+      logger: { ...silentLogger, error: (...args) => void this.errors.push(JSON.stringify(args)) },
       nodeName: "leader",
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",

@@ -18,7 +18,7 @@ import { timestamp } from "#kube/kinds/time.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import { claimKeysOfPod } from "#control-plane/controllers/pod.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
-import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { storageControllers } from "#storage/local/plan/controllers.ts";
 import { isDeleted } from "#storage/local/plan/objects.ts";
 import { FakeNode } from "#storage/replication/fake-node.test-support.ts";
@@ -81,7 +81,7 @@ export class ReplicatedCluster {
       onLeadership: (callback) => this.#backend.onLeadership(callback),
       clock: this.#clock,
       random: this.#random,
-      logger: { ...quiet, error: (...args) => void this.errors.push(JSON.stringify(args)) },
+      logger: { ...silentLogger, error: (...args) => void this.errors.push(JSON.stringify(args)) },
       nodeName: "leader",
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",

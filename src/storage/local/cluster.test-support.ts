@@ -7,6 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { updateEnabledAddons } from "#addons/manager/state.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { checkLastCopies } from "#storage/replication/eviction.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpUser } from "#lib/base/http.ts";
@@ -23,7 +24,7 @@ import { events, leases, nodes, persistentVolumeClaims, pods } from "#kube/kinds
 import type { Event, PersistentVolumeClaim } from "#kube/kinds/resources.ts";
 import { startManager } from "#control-plane/manager/manager.ts";
 import { StorageCallHandler } from "./node/call-handler.ts";
-import { FakeQuotas, quiet } from "./node/fakes.test-support.ts";
+import { FakeQuotas } from "./node/fakes.test-support.ts";
 import { VolumeStore } from "./node/store.ts";
 import { storageControllers } from "./plan/controllers.ts";
 import { leaderHooks } from "#storage/replication/plan/hooks.ts";
@@ -73,7 +74,7 @@ export class StorageTestCluster {
       onLeadership: (callback) => this.#backend.onLeadership(callback),
       clock: systemClock,
       random: systemRandom,
-      logger: { ...quiet, error: (...args) => void this.loggedErrors.push(args) },
+      logger: { ...silentLogger, error: (...args) => void this.loggedErrors.push(args) },
       nodeName: "leader",
       clusterCidr: "10.32.0.0/12",
       serviceCidr: "10.96.0.0/16",
@@ -110,7 +111,12 @@ export class StorageTestCluster {
   /** Adds a node with an empty disk. */
   async addNode(name: string): Promise<void> {
     const directory = mkdtempSync(join(this.#directory, name));
-    const store = new VolumeStore({ directory, clock: systemClock, logger: quiet, quotas: new FakeQuotas() });
+    const store = new VolumeStore({
+      directory,
+      clock: systemClock,
+      logger: silentLogger,
+      quotas: new FakeQuotas(),
+    });
     this.stores.set(name, store);
     await this.client.create(nodes, {
       metadata: { name, labels: { "kubernetes.io/hostname": name } },

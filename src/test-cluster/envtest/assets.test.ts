@@ -6,7 +6,6 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { createServer } from "node:net";
-import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -14,6 +13,7 @@ import { after, test } from "node:test";
 import { createAuthority } from "#cluster/pki/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import { waitUntil } from "#lib/async/wait.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { issueForLoopback, issueForUser } from "../certificates.ts";
 import { writeAssets } from "./assets.ts";
 import { acquireState } from "./saved-state.ts";
@@ -122,7 +122,6 @@ test("the API server uses envtest's keys, keeps its objects over a restart, and 
 });
 
 async function freePort(): Promise<number> {
-  await using server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  return (server.address() as AddressInfo).port;
+  await using server = createServer();
+  return await listenOnFreePort(server);
 }

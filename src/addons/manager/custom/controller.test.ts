@@ -5,12 +5,12 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
-import type { Clock } from "#lib/base/ports.ts";
+import { clockWithFastTimers } from "#lib/testing/clocks.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { parseManifests } from "#addons/installer/documents.ts";
 import { normalizeObjects, preflight } from "#addons/installer/preflight.ts";
 import { createClient } from "#kube/client/client.ts";
-import { systemClock } from "#lib/async/system-clock.ts";
 import { DynamicClient } from "./dynamic-client.ts";
 import { CustomAddonController } from "./controller.ts";
 import { referenceTo } from "./manifest.ts";
@@ -25,8 +25,8 @@ const client = createClient({
   transport: (request) => server.handler({ ...request, user }),
   userAgent: "test",
 });
-const clock: Clock = { ...systemClock, setTimer: (ms, callback) => systemClock.setTimer(ms / 100, callback) };
-const deps = { client, clock, logger: { debug() {}, info() {}, warn() {}, error() {} } };
+const clock = clockWithFastTimers(100);
+const deps = { client, clock, logger: silentLogger };
 let controller = new CustomAddonController(deps, 1);
 after(() => controller.close().then(() => server.close()));
 

@@ -1,9 +1,9 @@
 /** A test HTTPS server that responds to reviews. Shared by the tests of different webhook types. */
 import https from "node:https";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { AddressInfo } from "node:net";
 import { parseExactJson } from "#lib/base/exact-json.ts";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 
 export interface ReviewServer {
   port: number;
@@ -42,9 +42,9 @@ export async function startReviewServer<Review extends { apiVersion: string; kin
       });
     },
   );
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const port = await listenOnFreePort(server);
   return {
-    port: (server.address() as AddressInfo).port,
+    port,
     // Many operators publish their serving certificate instead of its CA.
     caBundle: Buffer.from(identity.certificate).toString("base64"),
     closeIdle: () => server.closeIdleConnections(),

@@ -2,12 +2,12 @@ import { after, before, test } from "node:test";
 import assert from "node:assert/strict";
 import https from "node:https";
 import type { RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { Balancer } from "#apiserver/registry/services/balancer.ts";
 import { WebhookError } from "#apiserver/webhook/webhook-response.ts";
 import type { WebhookClientConfig } from "#kube/kinds/types/admissionregistration-v1.d.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { WebhookClient } from "./webhook-client.ts";
 
 const api = testServer();
@@ -29,8 +29,8 @@ before(async () => {
   server = https.createServer({ key: identity.key, cert: identity.certificate }, (request, response) =>
     handler(request, response),
   );
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/hook`;
+  const port = await listenOnFreePort(server);
+  url = `https://127.0.0.1:${port}/hook`;
   target = { url, caBundle: Buffer.from(authority.certificate).toString("base64") };
 });
 

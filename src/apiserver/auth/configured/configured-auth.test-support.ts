@@ -3,6 +3,7 @@ import type { TestContext } from "node:test";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
 import { testReloader } from "#kube/config-file/config-file.test-support.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { AuthSettings } from "./configured-auth.ts";
 import { startConfiguredAuth } from "./configured-auth.ts";
 
@@ -20,9 +21,13 @@ export async function serverWith(t: TestContext, settings: AuthSettings) {
     },
   };
   const { reloader, events } = testReloader(t, { ...clock, setTimer: () => ({ cancel() {} }) });
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const api = testServer({
-    configuredAuth: await startConfiguredAuth(settings, { issuer: ownIssuer, reloader, clock, logger }),
+    configuredAuth: await startConfiguredAuth(settings, {
+      issuer: ownIssuer,
+      reloader,
+      clock,
+      logger: silentLogger,
+    }),
     bootstrap: false,
   });
   t.after(() => api.close());

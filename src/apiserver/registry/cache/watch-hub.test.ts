@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { configMap } from "#kube/kinds/core/config-map.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { ObjectCodec } from "./entry.ts";
 import { WatchHub } from "./watch-hub.ts";
@@ -19,11 +20,7 @@ test("watch history is kept for at least one minute and at most two", async (con
   await hub.start();
   const put = async (name: string): Promise<number> => {
     const value = codec.encode({ metadata: { name } });
-    await backend.transact({
-      compare: [],
-      success: [{ type: "put", key: prefix + name, value }],
-      failure: [],
-    });
+    await backend.transact(putTransaction(prefix + name, value));
     return hub.waitForNewest();
   };
   const advanceTo = (seconds: number) => clock.runUntil(seconds * 1000, () => 0);

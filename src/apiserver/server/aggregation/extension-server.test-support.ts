@@ -4,10 +4,10 @@
  */
 import https from "node:https";
 import type { IncomingMessage } from "node:http";
-import type { AddressInfo } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 
 export interface ExtensionServer {
   port: number;
@@ -55,9 +55,9 @@ export async function startExtensionServer(frontProxyCa: string): Promise<Extens
     socket.on("data", (data: Buffer) => socket.write(data));
     socket.on("error", () => socket.destroy());
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const port = await listenOnFreePort(server);
   const running: ExtensionServer = {
-    port: (server.address() as AddressInfo).port,
+    port,
     caBundle: Buffer.from(authority.certificate).toString("base64"),
     requests: [],
     isBroken: false,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Backend, MemberStatus } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
-import type { Logger } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -10,8 +10,6 @@ import type { ApiServer } from "../server.ts";
 import { testServer } from "../server.test-support.ts";
 import { KubernetesEndpoints } from "./kubernetes-endpoints.ts";
 import { serverUser } from "#apiserver/auth/own-identities.ts";
-
-const logger: Logger = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
 /** Wraps the backend so that `status()` reports the view of the given member. */
 function seenBy(memory: MemoryBackend, memberId: string, members: () => MemberStatus[]): Backend {
@@ -64,7 +62,7 @@ describe("endpoints of the kubernetes Service", () => {
   });
 
   before(async () => {
-    api = testServer({ backend, logger, serviceCidr: "10.43.0.0/16" });
+    api = testServer({ backend, logger: silentLogger, serviceCidr: "10.43.0.0/16" });
     await api.ready();
   });
   after(async () => {
@@ -86,7 +84,7 @@ describe("endpoints of the kubernetes Service", () => {
           return api.handler(request);
         },
         clock: systemClock,
-        logger,
+        logger: silentLogger,
         ownAddress: { address, port: 16443 },
       });
       await endpoints.reconcile().finally(() => endpoints.close());
@@ -157,7 +155,7 @@ describe("endpoints of the kubernetes Service", () => {
       backend: seenBy(backend, "2", () => members),
       handler: api.handler,
       clock: new SimulatedClock(),
-      logger,
+      logger: silentLogger,
       ownAddress: { address: "10.0.0.2", port: 16443 },
     });
     t.after(() => endpoints.close());
@@ -192,7 +190,7 @@ describe("endpoints of the kubernetes Service", () => {
       backend: behind,
       handler: api.handler,
       clock: systemClock,
-      logger,
+      logger: silentLogger,
       ownAddress: { address: "10.0.0.1", port: 16443 },
     });
     await endpoints.reconcile();

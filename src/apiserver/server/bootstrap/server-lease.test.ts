@@ -2,10 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Clock } from "#lib/base/ports.ts";
 import { systemRandom } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { jsonClient, testServer } from "../server.test-support.ts";
 import { ServerLease, leaseName } from "./server-lease.ts";
-
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 test("each API server has a Lease, and expired Leases are deleted", async (t) => {
   const api = testServer();
@@ -22,7 +21,7 @@ test("each API server has a Lease, and expired Leases are deleted", async (t) =>
       handler: api.handler,
       clock,
       random: systemRandom,
-      logger,
+      logger: silentLogger,
       hostname: () => Promise.resolve(name),
     });
   const list = async () =>

@@ -1,6 +1,7 @@
 import { after, before, test } from "node:test";
 import assert from "node:assert/strict";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ApiServer } from "../server.ts";
@@ -303,17 +304,9 @@ test("a webhook Service is called at its endpoint and verified by its DNS name",
     ports: [{ name: "https", port: hook.port }],
     endpoints: [{ addresses: ["127.0.0.1"] }],
   };
-  await backend.transact({
-    compare: [],
-    success: [
-      {
-        type: "put",
-        key: "/registry/endpointslices/default/hook-1",
-        value: Buffer.from(JSON.stringify(slice)),
-      },
-    ],
-    failure: [],
-  });
+  await backend.transact(
+    putTransaction("/registry/endpointslices/default/hook-1", Buffer.from(JSON.stringify(slice))),
+  );
   await until(async () => (await call("GET", `${v2}/svc`)).status === 200, "the webhook to recover");
   const reply = await call("GET", `${v2}/svc`);
   assert.deepEqual(reply.body["spec"], { address: "h:1" });

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import { connect, createServer } from "node:tls";
 import type { TLSSocket } from "node:tls";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
 import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { peerOf } from "./peer.ts";
 
 test("a client gains no identity by appending another's certificate to its chain", async () => {
@@ -16,8 +16,7 @@ test("a client gains no identity by appending another's certificate to its chain
   const [ca, admin] = [authority.certificate, await issue(authority, "admin")];
   const tls = { ca, cert: admin.certificate, key: admin.key, requestCert: true, rejectUnauthorized: false };
   await using server = createServer(tls);
-  await once(server.listen(0, host), "listening");
-  const { port } = server.address() as AddressInfo;
+  const port = await listenOnFreePort(server, host);
   const nameOf = async ({ certificate, key }: KeyAndCertificate): Promise<string | undefined> => {
     const client = connect({ host, port, ca, key, cert: `${certificate}\n${admin.certificate}` });
     client.on("error", () => client.destroy());

@@ -1,18 +1,19 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, createServer } from "node:net";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { relayUpgrade } from "./relay.ts";
 import { completeUpgrade } from "./upgrade.ts";
 
 /** Returns both ends of a new TCP connection. */
 async function connection(t: TestContext): Promise<[Socket, Socket]> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const near = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  const server = createServer();
+  const port = await listenOnFreePort(server);
+  const near = connect(port, "127.0.0.1");
   const [far] = (await once(server, "connection")) as [Socket];
   t.after(() => {
     near.destroy();

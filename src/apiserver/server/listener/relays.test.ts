@@ -9,6 +9,7 @@ import https from "node:https";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { after, before, beforeEach, describe, test } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { hostAddress as address } from "#lib/testing/host-address.test-support.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import tls from "node:tls";
@@ -76,8 +77,7 @@ async function start(host: string): Promise<void> {
   backend = https.createServer({ cert, key, maxHeaderSize: 2 << 20 }, (request, response) => {
     serve(request, response).catch(() => response.destroy());
   });
-  await once(backend.listen(0, host), "listening");
-  const { port } = backend.address() as AddressInfo;
+  const port = await listenOnFreePort(backend, host);
   api = testServer({
     agentDialer: { dial: async () => ({ socket: tls.connect({ host, port, ca }), host }) },
   });

@@ -1,10 +1,9 @@
 /** Runs the servers that an API server dials: a kubelet, pods and an aggregated server. Each reports what it was asked for. */
-import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
-import type { AddressInfo } from "node:net";
 import { posix } from "node:path";
 import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 
 /** The attributes of a SubjectAccessReview. */
 export interface Access {
@@ -71,9 +70,8 @@ export async function startBackends(address: string, onDial: (access: Access) =>
       socket.on("error", () => socket.destroy()).resume();
       socket.end(`HTTP/1.1 101 Switching Protocols\r\n${headers}\r\n\r\n`);
     });
-    await once(server.listen(0, address), "listening");
+    ports[name] = await listenOnFreePort(server, address);
     servers.push(server);
-    ports[name] = (server.address() as AddressInfo).port;
   }
   await listen("remote", remoteAccess);
   await listen("kubelet", kubeletAccess);

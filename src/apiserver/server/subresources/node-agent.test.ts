@@ -1,11 +1,9 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import http from "node:http";
 import https from "node:https";
 import { connect } from "node:net";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
-import { freePort } from "#lib/testing/free-port.test-support.ts";
+import { freePort, listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { hostAddress as ownAddress } from "#lib/testing/host-address.test-support.ts";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { text } from "node:stream/consumers";
@@ -13,9 +11,8 @@ import { createAuthority } from "#cluster/pki/certificates.ts";
 import { jsonClient, testServer } from "../server.test-support.ts";
 
 test("a log request survives a kubelet restart, and its boolean parameters are normalized", async (t) => {
-  const agent = http.createServer((request, response) => response.end(request.url)).listen(0, "127.0.0.1");
-  await once(agent, "listening");
-  const { port } = agent.address() as AddressInfo;
+  const agent = http.createServer((request, response) => response.end(request.url));
+  const port = await listenOnFreePort(agent);
   // The first connection is dropped and the second is refused, as in a crash and restart.
   agent.once("connection", (socket) => socket.destroy());
   const ports = [port, await freePort()];
@@ -77,10 +74,7 @@ test(
       for (const each of servers) each.close();
     });
     const ports: number[] = [];
-    for (const each of servers) {
-      await once(each.listen(0, ownAddress), "listening");
-      ports.push((each.address() as AddressInfo).port);
-    }
+    for (const each of servers) ports.push(await listenOnFreePort(each, ownAddress));
     const send = jsonClient(api);
     const namespace = "/api/v1/namespaces/default";
     const spec = { containers: [{ name: "c", image: "i" }] };

@@ -1,8 +1,5 @@
 /** Test fixture: a worker or witness that has joined, and control-plane nodes that serve its check-ins over TLS. */
 import { X509Certificate } from "node:crypto";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { TestContext } from "node:test";
 import * as v from "valibot";
 import { testServer } from "#apiserver/server/server.test-support.ts";
@@ -20,6 +17,7 @@ import type { Trust } from "#cluster/pki/trust.ts";
 import { withStatusErrors } from "#cluster/state/management-route.ts";
 import { readStored, writeStored } from "#cluster/state/stored-json.ts";
 import type { DeclaredRoute, HttpHandler } from "#lib/base/http.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { readReports, rotationKey } from "../records.ts";
 import { sendCheckIn } from "./client.ts";
 import { checkInPath } from "./route.ts";
@@ -38,8 +36,7 @@ export function trustAt(generation: number, phase: Phase): Trust {
 export async function startCluster(t: TestContext, role: IssuedRole) {
   const { call, createJoinRequest, backend, state, options: base } = await createTestCluster();
   state.nowMs = Date.now();
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-check-in-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const { key, request: certificateRequest } = await createRequest(identity.name);
   const { worker, witness } = await call<JoinResponse>("POST", "join", {
     ...(await createJoinRequest(role)),

@@ -4,19 +4,15 @@ import { readIssuedKeys, writeIssuedKeys, writeIssuedPemFiles } from "#cluster/p
 import { revokeNode } from "#cluster/pki/node-credentials.ts";
 import { phases } from "#cluster/pki/phases.ts";
 import { readCredentials } from "#cluster/pki/pki.ts";
-import { systemClock } from "#lib/async/system-clock.ts";
-import type { Clock, Logger } from "#lib/base/ports.ts";
+import { clockWithFastTimers } from "#lib/testing/clocks.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { identity, startCluster, trustAt } from "./cluster.test-support.ts";
 import { KeyFollower } from "./key-follower.ts";
 import type { KeyConsumer } from "./key-follower.ts";
 import { watchRotation } from "./watch-rotation.ts";
 
-const logger: Logger = { debug() {}, info() {}, warn() {}, error() {} };
-const clock: Clock = {
-  ...systemClock,
-  setTimer: (delayMs, callback) => systemClock.setTimer(delayMs / 20, callback),
-};
+const clock = clockWithFastTimers(20);
 
 test("a node follows each phase, and replaces its key and its other keys once", async (t) => {
   const cluster = await startCluster(t, "worker");
@@ -24,7 +20,7 @@ test("a node follows each phase, and replaces its key and its other keys once", 
   await using follower = follow(cluster, {
     replaceNodeKeys: () => replacedIn.push(readIssuedKeys(cluster.dataDir, "worker").position.phase),
   });
-  const watch = watchRotation(cluster.backend, { clock, logger }, () => follower.checkNow());
+  const watch = watchRotation(cluster.backend, { clock, logger: silentLogger }, () => follower.checkNow());
   t.after(() => watch.close());
   await until(cluster.report, "the first report");
   for (const phase of phases) {
@@ -70,7 +66,7 @@ function follow(
   { dataDir, endpoint }: { dataDir: string; endpoint: string },
   node: Partial<KeyConsumer>,
 ): KeyFollower & AsyncDisposable {
-  const follower = new KeyFollower({ dataDir, identity, role: "worker", clock, logger });
+  const follower = new KeyFollower({ dataDir, identity, role: "worker", clock, logger: silentLogger });
   follower.start({
     endpoints: () => [endpoint],
     install() {},

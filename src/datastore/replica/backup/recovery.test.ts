@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { Backend } from "#lib/backend/backend.ts";
 import { WatchRecorder } from "#lib/backend/backend-conformance.test-support.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { writeBackup } from "./backup-file.ts";
@@ -15,11 +16,7 @@ import { recoverIfRequested, requestRecovery, surveyDirectory } from "./recover.
 import type { ReplicaHandle, ReplicaSurvey } from "../types.ts";
 
 async function put(backend: Backend, key: string, value = "x"): Promise<number> {
-  const { revision } = await backend.transact({
-    compare: [],
-    success: [{ type: "put", key, value: Buffer.from(value) }],
-    failure: [],
-  });
+  const { revision } = await backend.transact(putTransaction(key, Buffer.from(value)));
   return revision;
 }
 

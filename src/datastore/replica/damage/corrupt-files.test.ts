@@ -16,7 +16,7 @@ import {
 } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { TestCluster } from "../cluster.test-support.ts";
@@ -99,11 +99,7 @@ const cases: Case[] = [
 ];
 
 const keys = 20;
-const put = (key: string): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(500).fill(7) }],
-  failure: [],
-});
+const put = (key: string) => putTransaction(key, new Uint8Array(500).fill(7));
 
 function newestSegment(dataDir: string): string {
   const names = readdirSync(join(dataDir, "log")).filter((name) => name.startsWith("log-"));

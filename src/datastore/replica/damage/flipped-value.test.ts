@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { TestCluster } from "../cluster.test-support.ts";
 
@@ -12,11 +13,7 @@ test("a corrupt value is never served, and its replica rejoins with a new copy",
   const cluster = await TestCluster.start(3);
   try {
     const value = Buffer.from("whole");
-    await cluster.handle(0).backend.transact({
-      compare: [],
-      success: [{ type: "put", key: "/k", value }],
-      failure: [],
-    });
+    await cluster.handle(0).backend.transact(putTransaction("/k", value));
     const victim = ((await cluster.leader()) + 1) % 3;
     const { memberId: old } = cluster.handle(victim);
     const read = async () =>

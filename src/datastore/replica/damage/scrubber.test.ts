@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { testLogger } from "../cluster.test-support.ts";
 import { DiscardLimiter, CorruptionHandler } from "./corruption-handler.ts";
@@ -12,11 +12,7 @@ import { ManualWorld } from "../manual-world.test-support.ts";
 import { Scrubber } from "./scrubber.ts";
 import type { RoleMember } from "../roles/role-view.ts";
 
-const put = (key: string, bytes = 10): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(bytes).fill(1) }],
-  failure: [],
-});
+const put = (key: string, bytes = 10) => putTransaction(key, new Uint8Array(bytes).fill(1));
 const corruptionSql = "UPDATE history SET value = x'00', place = NULL WHERE key = '/victim'";
 
 async function startCluster(roles: string): Promise<ManualWorld> {

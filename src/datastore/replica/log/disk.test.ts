@@ -1,14 +1,13 @@
 import assert from "node:assert/strict";
-import fs, { mkdtempSync, readlinkSync, rmSync } from "node:fs";
+import fs, { readlinkSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { promisify } from "node:util";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { FileDisk } from "./disk.ts";
 
-const directory = mkdtempSync(join(tmpdir(), "trivet-disk-"));
-after(() => rmSync(directory, { recursive: true }));
+const directory = temporaryDirectory();
 
 test("a disk that becomes slow blocks the thread for only one flush", async (t) => {
   let [nowMs, flushMs] = [0, 0.1];

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Backend, Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { formatExposition } from "#lib/base/exposition.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
@@ -40,11 +41,7 @@ class Fixture {
   }
 }
 
-const put: Transaction = {
-  compare: [],
-  success: [{ type: "put", key: "/registry/pods/default/web", value: new Uint8Array(300) }],
-  failure: [],
-};
+const put: Transaction = putTransaction("/registry/pods/default/web", new Uint8Array(300));
 
 test("sums the spans within an interval and clips them at its ends", () => {
   const spans = new BusySpans();
@@ -128,11 +125,7 @@ test("passes unmeasured methods through, bound to the backend", async () => {
     { key: "a" },
     { onEvents: (events) => seen.push(...events.map(({ kv }) => kv.key)), onEnd: () => undefined },
   );
-  await backend.transact({
-    compare: [],
-    success: [{ type: "put", key: "a", value: new Uint8Array(1) }],
-    failure: [],
-  });
+  await backend.transact(putTransaction("a", new Uint8Array(1)));
   await backend.readRevision();
   await new Promise((resolve) => setImmediate(resolve));
   assert.deepEqual(seen, ["a"]);

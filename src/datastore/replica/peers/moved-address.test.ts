@@ -2,17 +2,14 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { AddressBook } from "./address-book.ts";
 import { TestCluster } from "../cluster.test-support.ts";
 import { defaultTiming } from "../replica-config.ts";
 
-const put = (key: string) => ({
-  compare: [],
-  success: [{ type: "put" as const, key, value: Buffer.from("x") }],
-  failure: [],
-});
+const put = (key: string) => putTransaction(key, Buffer.from("x"));
 
 async function recordedAddress(cluster: TestCluster, at: number): Promise<string | undefined> {
   const { members, memberId } = await cluster.handle(at).status();

@@ -1,18 +1,19 @@
 /** Tests that the send buffer for a stalled peer is bounded and that its connection is eventually closed. */
 
 import assert from "node:assert/strict";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import { connect, createServer } from "node:net";
 import { test } from "node:test";
 import type { TLSSocket } from "node:tls";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { PeerConnection } from "./peer-connection.ts";
 
 test("drops frames beyond 32 MiB for a peer that does not read, and closes the connection", async () => {
   const accepted: Socket[] = [];
   const server = createServer({ pauseOnConnect: true }, (socket) => void accepted.push(socket));
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const socket = connect((server.address() as AddressInfo).port, "127.0.0.1");
+  const port = await listenOnFreePort(server);
+  const socket = connect(port, "127.0.0.1");
   const reasons: string[] = [];
   const connection = new PeerConnection(socket as TLSSocket, {
     onHello: () => undefined,

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Message } from "#datastore/raft/types.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { encodeFrame } from "./frames.ts";
 import { ManualWorld } from "../manual-world.test-support.ts";
 import { parseMemberId } from "../member-id.ts";
@@ -116,13 +117,7 @@ test("rejects malformed Raft messages and keeps running", async () => {
   assert.deepEqual(world.hosts[0]?.fatal, []);
   assert.equal(world.node(0).replica.leadership.term, term, "the term is unchanged");
   assert.equal(world.leader(), 0);
-  await world.during(
-    world.node(1).backend.transact({
-      compare: [],
-      success: [{ type: "put", key: "/k", value: none }],
-      failure: [],
-    }),
-  );
+  await world.during(world.node(1).backend.transact(putTransaction("/k", none)));
 });
 
 test("a health report keeps the previous release's field names", () => {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Clock } from "#lib/base/ports.ts";
 import type { Message } from "#datastore/raft/types.ts";
+import { ManualClock } from "#lib/testing/clocks.test-support.ts";
 import { RaftOutbox } from "./raft-outbox.ts";
 
 const commitUpdate = (to: number, commit: number): Message => ({ type: "append", from: 1, to, commit });
@@ -13,34 +13,13 @@ const append = (to: number, commit: number): Message => ({
 /** Creates an outbox with a fake clock. Sent frames are recorded as "peer: commit indexes". */
 function setUp() {
   const sent: string[] = [];
-  const timers = new Set<{ atMs: number; callback(): void }>();
-  let now = 0;
-  const clock: Clock = {
-    nowMs: () => now,
-    monotonicMs: () => now,
-    setTimer(delayMs, callback) {
-      const timer = { atMs: now + delayMs, callback };
-      timers.add(timer);
-      return { cancel: () => void timers.delete(timer) };
-    },
-  };
+  const clock = new ManualClock();
   const outbox = new RaftOutbox(clock, {
     send: (to, messages) => sent.push(`${to}: ${messages.map((each) => each.commit).join(" ")}`) > 0,
     onSendFailed: () => assert.fail("no send should fail"),
     onFlushed: () => undefined,
   });
-  return {
-    outbox,
-    sent,
-    advance(ms: number) {
-      now += ms;
-      for (const timer of timers) {
-        if (timer.atMs > now) continue;
-        timers.delete(timer);
-        timer.callback();
-      }
-    },
-  };
+  return { outbox, sent, advance: (ms: number) => clock.advance(ms) };
 }
 
 test("a commit update waits for the next append and precedes it in the frame", () => {

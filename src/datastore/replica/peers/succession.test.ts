@@ -1,21 +1,21 @@
 /** Tests how long a starting replica waits for its peers to report a successor cluster. */
 
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer as createTcpServer } from "node:net";
-import type { AddressInfo, Server } from "node:net";
+import type { Server } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { createServer } from "node:tls";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import type { PeerTls } from "../types.ts";
 import { createPeerTls } from "./certificates.test-support.ts";
 import { PeerConnection } from "./peer-connection.ts";
 import { createHello, querySuccessor } from "./succession.ts";
 
 async function listen(t: TestContext, server: Server, tls: PeerTls) {
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   t.after(() => server.close());
-  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const address = `127.0.0.1:${port}`;
   const peer = {
     id: "0000000000000002",
     name: "n2",

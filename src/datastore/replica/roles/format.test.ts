@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { commonFormat, supportedFormats } from "#datastore/store/format.ts";
 import { TestCluster } from "../cluster.test-support.ts";
@@ -18,11 +18,7 @@ const next = { formats: { min, max: max + 1 } };
 /** A release that no longer supports the old format. */
 const later = { formats: { min: max + 1, max: max + 2 } };
 
-const put = (key: string): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(10) }],
-  failure: [],
-});
+const put = (key: string) => putTransaction(key, new Uint8Array(10));
 
 /** Returns the format of the newest log segment. */
 function logFormat(world: ManualWorld, at: number): number | undefined {

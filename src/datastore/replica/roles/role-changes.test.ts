@@ -2,15 +2,11 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Transaction } from "#lib/backend/backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { ManualWorld } from "../manual-world.test-support.ts";
 import type { MemberRecord } from "../types.ts";
 
-const put = (key: string): Transaction => ({
-  compare: [],
-  success: [{ type: "put", key, value: new Uint8Array(10) }],
-  failure: [],
-});
+const put = (key: string) => putTransaction(key, new Uint8Array(10));
 
 /** Starts one machine per member and waits until the cluster has the given roles. */
 async function startCluster(

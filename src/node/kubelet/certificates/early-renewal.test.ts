@@ -8,6 +8,7 @@ import type { KeyAndCertificate } from "#cluster/pki/signing.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { podBundleName, podSignerName } from "#kube/contracts/pod-certificates.ts";
 import { services as servicesResource } from "#kube/kinds/resources.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import type { Pod } from "../types.ts";
 import { EarlyRenewal } from "./early-renewal.ts";
@@ -20,7 +21,7 @@ const webNames = ["web.shop.svc.cluster.local", "web.shop.svc"];
 async function start(t: TestContext) {
   const clock = new SimulatedClock();
   const api = new TestApi(clock);
-  const options = { client: api.client, clock, logger: { debug() {}, info() {}, warn() {}, error() {} } };
+  const options = { client: api.client, clock, logger: silentLogger };
   const services = createInformer({ ...options, resource: servicesResource });
   const renewal = new EarlyRenewal({ ...options, services, clusterDomain: "cluster.local" });
   t.after(() => (renewal.close(), services.stop()));

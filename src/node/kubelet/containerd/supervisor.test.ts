@@ -15,6 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { findDaemon, isAlive, stopDaemon } from "./processes.ts";
 import { startContainerd } from "./supervisor.ts";
@@ -149,7 +150,6 @@ function setUp(t: TestContext) {
   writeFileSync(program, fakeContainerd(join(dir, "containerd.sock")));
   writeFileSync(containerdPath, `#!/bin/bash\nexec -a containerd "${process.execPath}" "${program}" "$@"\n`);
   chmodSync(containerdPath, 0o755);
-  const silent = { debug() {}, info() {}, warn() {}, error() {} };
   const options = {
     dir,
     sandboxImage: "pause",
@@ -157,7 +157,7 @@ function setUp(t: TestContext) {
     containerdPath,
     environmentFile: join(dir, "environment"),
     nriSocket: join(dir, "nri.sock"),
-    logger: silent,
+    logger: silentLogger,
   };
   t.after(async () => {
     await stopDaemon(dir);

@@ -1,23 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Clock } from "#lib/base/ports.ts";
+import { skippingClock } from "#lib/testing/clocks.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { awaitRuntime } from "./await-runtime.ts";
-
-/** A clock whose timers fire immediately and advance the time. */
-function quickClock(): Clock {
-  let nowMs = 0;
-  return {
-    nowMs: () => nowMs,
-    monotonicMs: () => nowMs,
-    setTimer(delayMs, callback) {
-      nowMs += delayMs;
-      queueMicrotask(callback);
-      return { cancel: () => undefined };
-    },
-  };
-}
-
-const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Fails the first `calls` calls, as containerd 1.6 does before its CRI plugin has loaded. */
 function loading(calls: number): { conditions(): Promise<never[]>; callCount: number } {
@@ -34,14 +19,14 @@ function loading(calls: number): { conditions(): Promise<never[]>; callCount: nu
 
 test("waits for a runtime that is still loading", async () => {
   const runtime = loading(100);
-  await awaitRuntime(() => runtime.conditions(), quickClock(), quiet);
+  await awaitRuntime(() => runtime.conditions(), skippingClock(), silentLogger);
   assert.equal(runtime.callCount, 101);
 });
 
 test("times out with the runtime's error if it never loads", async () => {
   const runtime = loading(Infinity);
   await assert.rejects(
-    awaitRuntime(() => runtime.conditions(), quickClock(), quiet),
+    awaitRuntime(() => runtime.conditions(), skippingClock(), silentLogger),
     /60 s.*not initialized yet/,
   );
 });

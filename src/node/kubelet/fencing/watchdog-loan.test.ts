@@ -2,14 +2,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fencingTimes } from "#kube/contracts/fencing.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { ProcessClock } from "#sim/control-plane/machines/process-clock.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { FencingGuard } from "./guard.ts";
 import type { GuardState } from "./ports.ts";
 import type { OpenWatchdog } from "./watchdog-device.ts";
 import { HostWatchdog } from "./watchdog.ts";
-
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 class Host {
   holder: "systemd" | "trivet" | undefined = "systemd";
@@ -25,7 +24,7 @@ class Host {
 
   async start(covered: string[] = []): Promise<FencingGuard> {
     const clock = (this.#process = new ProcessClock(this.#clock));
-    const watchdog = new HostWatchdog(clock, logger, {
+    const watchdog = new HostWatchdog(clock, silentLogger, {
       list: () => ["watchdog0"],
       attribute: (_device, name) => ({ ...this.device, identity: "", state: this.holder && "active" })[name],
       loadSoftdog: () => Promise.reject(new Error("no module")),
@@ -38,7 +37,13 @@ class Host {
       },
     });
     const store = { load: () => this.#state, save: (state?: GuardState) => void (this.#state = state) };
-    const guard = new FencingGuard({ clock, logger, watchdog, store, kill: () => this.canKill });
+    const guard = new FencingGuard({
+      clock,
+      logger: silentLogger,
+      watchdog,
+      store,
+      kill: () => this.canKill,
+    });
     await Promise.allSettled([guard.findWatchdog()]);
     guard.prepare(covered, []);
     return guard;

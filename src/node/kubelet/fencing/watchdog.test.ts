@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { HostWatchdog } from "./watchdog.ts";
 
@@ -10,7 +11,6 @@ interface Device {
   shortestSeconds?: number;
 }
 
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const softdog: Device = { identity: "Software Watchdog" };
 
 /** Returns the selected device or the error message. Asserts that the search leaves no device armed. */
@@ -18,7 +18,7 @@ async function find(present: Device[], loadable?: Device): Promise<string> {
   const all = [...present];
   const at = (name: string): Device => ({ nowayout: "0", ...all[Number(name.at(-1))] });
   const armed = new Set<string>();
-  const found = await new HostWatchdog(new SimulatedClock(), logger, {
+  const found = await new HostWatchdog(new SimulatedClock(), silentLogger, {
     list: () => all.map((_, index) => `watchdog${index}`),
     attribute: (name, attribute) => at(name)[attribute],
     loadSoftdog: () =>

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { resourceSlices } from "#kube/kinds/resources.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { startDriver } from "#node/resource-managers/plugins.test-support.ts";
@@ -14,13 +14,12 @@ import { NodeHardware } from "./node-hardware.ts";
 
 test("the ResourceSlices of a driver that never registers are deleted, without a checkpoint", async (t) => {
   await using stack = new AsyncDisposableStack();
-  const directory = mkdtempSync(join(tmpdir(), "hardware-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const [clock, api] = [new SimulatedClock(), new TestApi()];
   const hardware = new NodeHardware({
     client: api.client,
     clock,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
     paths: { dataDir: directory, kubeletDir: directory },
     settings: { current: defaultSettings, onChange() {} },
     machine: { bootId: "first" },

@@ -12,6 +12,7 @@ import {
   reportAnnotation,
 } from "#kube/contracts/shared-images.ts";
 import type { ImageReport, SharedImage } from "#kube/contracts/shared-images.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { filesIn } from "./blob-store.ts";
 import type { Sources } from "./fetcher.ts";
@@ -57,7 +58,7 @@ class TestNode {
       publish: async (report) => void (this.report = report),
       onInstalled() {},
       clock: { nowMs: () => 0, monotonicMs: () => 0, setTimer: () => ({ cancel() {} }) },
-      logger: { debug() {}, info() {}, warn() {}, error() {} },
+      logger: silentLogger,
     });
   }
 

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { appName, imageOf } from "./images.test-support.ts";
 import { LocalImages } from "./local-images.ts";
 import { SharingService } from "./service.ts";
@@ -24,8 +24,7 @@ test("the reason for a rejected offer is always text", async (t) => {
 
 /** Offers one import to an API server that sends this response. */
 async function offer(t: TestContext, status: number, body: object) {
-  const dir = mkdtempSync(join(tmpdir(), "trivet-sharing-"));
-  t.after(() => rmSync(dir, { recursive: true }));
+  const dir = temporaryDirectory(t);
   const images = new LocalImages(dir);
   images.createDirectories();
   images.set({ image: imageOf(["layer"]), blobs: [], stage: "offered" });
@@ -40,7 +39,7 @@ async function offer(t: TestContext, status: number, body: object) {
     isDisabled: () => false,
     onCatalogue: (stored) => void applied.push(stored),
     clock: { nowMs: () => 0, monotonicMs: () => 0, setTimer: () => ({ cancel() {} }) },
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
   };
   const service = new SharingService(options as SharingServiceOptions);
   await service.offer();

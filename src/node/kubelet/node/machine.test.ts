@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { cpus, tmpdir, totalmem } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { cpus, totalmem } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { readCapacity, readCpuNanoSeconds, readMemory } from "./machine.ts";
 import { NodeLimits } from "./node-limits.ts";
 
 function limitsOf(context: TestContext, files: Record<string, string>): NodeLimits {
-  const root = mkdtempSync(join(tmpdir(), "trivet-limits-"));
-  context.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory(context);
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), `${text}\n`);

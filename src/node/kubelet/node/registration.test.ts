@@ -8,6 +8,7 @@ import { ownCapability } from "#lib/base/capability.ts";
 import type { NodeStatus } from "#kube/kinds/types/core-v1.d.ts";
 import { mayRollBackAnnotation } from "#kube/contracts/rollback.ts";
 import { nodes } from "#kube/kinds/resources.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { isNodeReady } from "../plan/node-status.ts";
@@ -25,7 +26,7 @@ async function setUp(t: TestContext, status: NodeStatus = {}, mayRollBack = () =
   const registration = new Registration({
     client,
     clock: systemClock,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
     nodeName: "n1",
     labels: { os: "linux", role: "", removed: "" },
     leaseDurationSeconds: 40,

@@ -4,6 +4,7 @@ import { testServer } from "#apiserver/server/server.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { pods, serviceAccounts } from "#kube/kinds/resources.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { runWithClock } from "#ops/upgrade/cluster.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { podOf } from "../plan/pod-fixture.test-support.ts";
@@ -11,7 +12,6 @@ import type { Pod, PodStatus } from "../types.ts";
 import { StatusPublisher } from "./status-publisher.ts";
 
 const readiness = (status: string) => ({ phase: "Running", conditions: [{ type: "Ready", status }] });
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 for (const [title, isOverwritten, writes] of [
   ["a status that is overwritten before the response arrives is written again", true, 2],
@@ -28,7 +28,7 @@ for (const [title, isOverwritten, writes] of [
       metadata: { uid: "1", namespace: "default", name: "web" },
       spec: { serviceAccountName: "web", containers: [{ name: "web", image: "web" }] },
     });
-    const publisher = new StatusPublisher(client, systemClock, logger, pod);
+    const publisher = new StatusPublisher(client, systemClock, silentLogger, pod);
     const patch = client.patch.bind(client);
     const markNotReady = () =>
       patch<Pod>(pods, "default", "web", "merge", { status: readiness("False") }, { subresource: "status" });
@@ -54,7 +54,7 @@ test("an added condition is retried, and is written before the terminal phase", 
     return { metadata: {} };
   };
   const clock = new SimulatedClock();
-  const publisher = new StatusPublisher({ patch } as never, clock, logger, podOf({}));
+  const publisher = new StatusPublisher({ patch } as never, clock, silentLogger, podOf({}));
   publisher.addCondition({ type: "DisruptionTarget", status: "True" });
   publisher.publish({ phase: "Failed" });
   await runWithClock(clock, publisher.flush());

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { ImageCollector } from "./image-collector.ts";
 
 /** Lists two names that were pulled from their repository. */
@@ -31,7 +32,7 @@ test("an image that cannot be removed does not keep the others from being collec
     runtime: runtime as never,
     containerdSocket: join(scratch.path, "containerd.sock"),
     clock: { monotonicMs: () => nowMs },
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
     pods: () => [],
     isEnabled: async () => true,
     isShared: async () => false,

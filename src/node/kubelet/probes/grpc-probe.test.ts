@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer as createHttp2Server } from "node:http2";
 import { createServer } from "node:net";
-import type { AddressInfo, Server } from "node:net";
+import type { Server } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { promisify } from "node:util";
 import * as grpc from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { grpcProbe } from "./grpc-probe.ts";
 
@@ -29,9 +29,9 @@ async function serveHealth(t: TestContext, check?: grpc.handleUnaryCall<{ servic
 }
 
 async function listen(t: TestContext, server: Server) {
-  await once(server.listen(0, host), "listening");
+  const port = await listenOnFreePort(server, host);
   t.after(() => void server.close());
-  return (server.address() as AddressInfo).port;
+  return port;
 }
 
 test("the result follows the status of the named service", async (t) => {

@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import type { RequestListener } from "node:http";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { HTTPGetAction } from "#kube/kinds/types/core-v1.d.ts";
 import { kubernetesMinorVersion } from "#lib/base/version.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { runProbe } from "./probe-runner.ts";
 import type { ProbeResult } from "./target.ts";
 
@@ -13,9 +12,8 @@ async function probe(
   action: Partial<HTTPGetAction> = {},
   timeoutSeconds = 60,
 ): Promise<ProbeResult> {
-  const server = process.getBuiltinModule("node:http").createServer(handler).listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
+  const server = process.getBuiltinModule("node:http").createServer(handler);
+  const port = await listenOnFreePort(server);
   return runProbe({
     probe: { httpGet: { port, ...action }, timeoutSeconds },
     container: { name: "main" },

@@ -1,15 +1,14 @@
 import assert from "node:assert/strict";
-import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
 import { PullRecords } from "./pull-records.ts";
 import type { PullRecordsOptions } from "./pull-records.ts";
 
 test("an image with a damaged record is pulled again, which repairs the record", async (t) => {
-  const directory = await mkdtemp(join(tmpdir(), "pulls-"));
-  t.after(() => rm(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const [name, id] = ["r.example/app:1", "sha256:1"];
   const records = new PullRecords({
     directory,

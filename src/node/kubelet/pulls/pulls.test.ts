@@ -1,9 +1,8 @@
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import type { SettingsOverrides } from "#node/config/settings.ts";
 import { until } from "#lib/testing/until.test-support.ts";
@@ -15,12 +14,6 @@ import { CredentialProviders } from "./credential-providers.ts";
 import { secretLogins } from "./logins.ts";
 import { PullLimits } from "./pull-limits.ts";
 import { PullRecords } from "./pull-records.ts";
-
-function tempDir(t: TestContext): string {
-  const directory = mkdtempSync(join(tmpdir(), "pulls-"));
-  t.after(() => rmSync(directory, { recursive: true }));
-  return directory;
-}
 
 test("logins are ordered by how closely they match the image", () => {
   const auths = {
@@ -58,7 +51,7 @@ test("pulls are limited per registry by default, or as configured", async () => 
 });
 
 test("an image from an interrupted pull is not mistaken for a preloaded image", async (t) => {
-  const directory = tempDir(t);
+  const directory = temporaryDirectory(t);
   const name = "r.test/app:1";
   const image = { id: "sha256:1", repoTags: [name], repoDigests: [], size: "1", uid: null, username: "" };
   const open = (overrides: SettingsOverrides = {}) =>
@@ -90,7 +83,7 @@ test("an image from an interrupted pull is not mistaken for a preloaded image", 
 });
 
 test("a provider receives the pod's token, its response is cached, and the details of its failures are only logged", async (t) => {
-  const directory = tempDir(t);
+  const directory = temporaryDirectory(t);
   const [clock, api] = [new SimulatedClock(), new TestApi()];
   api.put("serviceaccounts", {
     metadata: { name: "app", namespace: "shop", annotations: { role: "r", other: "o" } },

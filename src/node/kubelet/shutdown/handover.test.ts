@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fencingAnnotation } from "#kube/contracts/fencing.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { pods } from "#kube/kinds/resources.ts";
@@ -28,7 +29,6 @@ async function shutDown({
   const { client } = api;
   const clock = new SimulatedClock();
   const taintedAtMs = clock.monotonicMs() + taintedAfterMs;
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const all: Pod[] = [];
   for (const [name, kind] of Object.entries(owners)) {
     const ownerReferences = kind ? [{ apiVersion: "v1", kind, name, uid: name, controller: true }] : [];
@@ -45,8 +45,8 @@ async function shutDown({
   const handover = new PodHandover({
     client,
     clock,
-    logger,
-    recorder: createEventRecorder({ client, clock, logger, component: "kubelet" }),
+    logger: silentLogger,
+    recorder: createEventRecorder({ client, clock, logger: silentLogger, component: "kubelet" }),
     node: () => ({
       metadata: { name: "n1", uid: "1", annotations: hasFencing ? { [fencingAnnotation]: "spared-0" } : {} },
       spec: { taints: clock.monotonicMs() >= taintedAtMs ? [taint] : [] },

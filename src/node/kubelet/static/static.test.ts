@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { isCritical } from "../plan/admission.ts";
 import { readManifests } from "./directory.ts";
 import { staticPodOf } from "./manifest.ts";
@@ -41,8 +41,7 @@ test("reports why a manifest is invalid", () => {
 });
 
 test("the first of two files with the same pod name wins, and hidden files are ignored", (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "static-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   for (const name of [".a.swp", "b.yaml", "c.yaml"]) writeFileSync(join(directory, name), manifest());
   const { pods, problems } = readManifests(directory, "n1", { pods: new Map(), problems: [] });
   assert.deepEqual([...pods.keys()], [join(directory, "b.yaml")]);

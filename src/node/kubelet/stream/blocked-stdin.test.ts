@@ -1,17 +1,16 @@
 /** Tests which stdin FIFOs are read, with real FIFOs in containerd's layout. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { closeSync, constants, mkdirSync, mkdtempSync, openSync, rmSync, writeSync } from "node:fs";
+import { closeSync, constants, mkdirSync, openSync, writeSync } from "node:fs";
 import type { Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import type { AgentContext } from "../context.ts";
 import { watchForBlockedStdin } from "./blocked-stdin.ts";
 
 test("input is discarded only for commands that have exited and closed their output", async (t) => {
-  const containerdDir = mkdtempSync(join(tmpdir(), "trivet-stdin-"));
-  t.after(() => rmSync(containerdDir, { recursive: true }));
+  const containerdDir = temporaryDirectory(t);
   function openFifo(path: string): number {
     const descriptor = openSync(path, constants.O_RDWR | constants.O_NONBLOCK);
     t.after(() => closeSync(descriptor));

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { freePort } from "#lib/testing/free-port.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { LiveSettings } from "#node/config/settings.ts";
 import { serveHealthPort } from "./health.ts";
 
@@ -9,8 +10,7 @@ test("the health port reports the runtime's state, and follows the settings", as
   const healthzPort = await freePort();
   const settings = new LiveSettings({ healthzPort });
   const cache = { healthy: true };
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
-  const server = serveHealthPort({ cache, settings, clock: systemClock, logger });
+  const server = serveHealthPort({ cache, settings, clock: systemClock, logger: silentLogger });
   t.after(() => server.close());
   const get = async (path: string, host = "127.0.0.1") => {
     const response = await fetch(`http://${host}:${healthzPort}${path}`);

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createFifo, createEscapeFixture } from "#lib/host/escape-fixture.test-support.ts";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { sendNodeLogs } from "./log-browser.ts";
 
 test("lists and serves the node's logs, and no other files", async (t) => {
@@ -16,12 +15,9 @@ test("lists and serves the node's logs, and no other files", async (t) => {
   await symlink(outside, join(inside, "out"));
   createFifo(join(inside, "fifo"));
   await using server = createServer((request, response) => sendNodeLogs(inside, request, response));
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  const port = await listenOnFreePort(server);
   const get = async (path: string, options?: RequestInit) => {
-    const reply = await fetch(
-      `http://127.0.0.1:${(server.address() as AddressInfo).port}/logs${path}`,
-      options,
-    );
+    const reply = await fetch(`http://127.0.0.1:${port}/logs${path}`, options);
     return `${reply.status} ${await reply.text()}`;
   };
   assert.match(await get(""), /<pre>\n<a href="apt\/">apt\/<\/a>\n/);

@@ -13,6 +13,7 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { AccessLog, misspellingsOf, probedMethods, prober } from "#lib/testing/probes.test-support.ts";
 import type { Credentials, Probe } from "#lib/testing/probes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { defaultSettings } from "#node/config/settings.ts";
 import { upgradeProtocol } from "#ops/upgrade/endpoint.ts";
 import { transferProtocol, volumeStreams } from "#storage/backup/on-demand.ts";
@@ -134,19 +135,18 @@ async function startKubelet(t: TestContext) {
   credentials["elsewhere"] = await callerWithRule(api, "elsewhere", rule("*", "*", "other"));
   await revokeNode(backend, "removed", systemClock.nowMs());
 
-  const logger = { debug() {}, info() {}, warn() {}, error() {} };
   const user = { name: "system:node:worker", groups: ["system:nodes", trivetNodesGroup] };
   const client = createClient({ transport: api.handler, userAgent: "kubelet", user });
   const context = {
     client,
     clock: systemClock,
-    logger,
+    logger: silentLogger,
     settings: { current: defaultSettings },
   } as unknown as AgentContext;
   const unused = () => assert.fail("the handlers are replaced");
   const sources: Partial<Sources> = {
-    calls: nodeStorage("/nonexistent", logger, unused).calls,
-    streams: volumeStreams(unused, logger),
+    calls: nodeStorage("/nonexistent", silentLogger, unused).calls,
+    streams: volumeStreams(unused, silentLogger),
     guest: { protocol: upgradeProtocol, accept: unused },
     images: { sendBlob: unused, runCommand: unused },
   };

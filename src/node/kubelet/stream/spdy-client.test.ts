@@ -1,17 +1,18 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:net";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 import { test } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { upgrade } from "./spdy-client.ts";
 
 test("a handshake with the runtime has a deadline, but the session has none", async (t) => {
-  await using server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
+  await using server = createServer();
+  const port = await listenOnFreePort(server);
   using sockets = new DisposableStack();
   t.mock.timers.enable({ apis: ["setTimeout"] });
   async function connect(response: string): ReturnType<typeof upgrade> {
-    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+    const url = `http://127.0.0.1:${port}/`;
     const upgraded = upgrade(url, { connection: "Upgrade", upgrade: "SPDY/3.1" });
     const [runtime] = (await once(server, "connection")) as [Socket];
     sockets.defer(() => runtime.destroy());

@@ -1,10 +1,9 @@
 /** Tests failures that a real S3 server cannot be made to produce. e2e/ops/backups.test.ts uses a real server. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { listenOnFreePort } from "#lib/testing/free-port.test-support.ts";
 import { localDestination } from "../policy.ts";
 import type { Bucket } from "../policy.ts";
 import { resolveDestination } from "../settings.ts";
@@ -85,8 +84,8 @@ async function startFakeS3(t: TestContext, replies: (readonly [number, string])[
     request.resume().on("end", () => reply && response.writeHead(reply[0]).end(reply[1]));
   });
   t.after(() => server.close().closeAllConnections());
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const bucket = bucketAt(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
+  const port = await listenOnFreePort(server);
+  const bucket = bucketAt(`http://127.0.0.1:${port}`);
   return {
     requests,
     storage: new BucketStorage(bucket, t.signal, { idleTimeoutMs, retryDelaysMs: [0] }),

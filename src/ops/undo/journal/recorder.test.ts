@@ -16,6 +16,7 @@ import { skippedRevisions } from "#datastore/store/fork.ts";
 import type { Backend, Operation } from "#lib/backend/backend.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { readJournal } from "./read.ts";
 import { Recorder } from "./recorder.ts";
@@ -23,7 +24,6 @@ import { encodeMarker } from "./record.ts";
 import { listSegments } from "./segments.ts";
 
 const dayMs = 86_400_000;
-const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
 async function setUp(t: TestContext, { maxBytes = 1 << 20 } = {}) {
   const root = mkdtempSync(join(tmpdir(), "trivet-undo-"));
@@ -38,7 +38,13 @@ async function setUp(t: TestContext, { maxBytes = 1 << 20 } = {}) {
   };
   let skipped = 0;
   const start = () =>
-    new Recorder({ backend: withSkippedRevisions(backend, skipped), directory, clock, logger, maxBytes });
+    new Recorder({
+      backend: withSkippedRevisions(backend, skipped),
+      directory,
+      clock,
+      logger: silentLogger,
+      maxBytes,
+    });
   let recorder = start();
   t.after(async () => {
     await recorder.close();

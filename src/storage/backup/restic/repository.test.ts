@@ -1,15 +1,14 @@
 /** Tests the output of restic 0.12, which no Debian release has. e2e/storage runs later versions. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { Repository } from "./repository.ts";
 
 function repositoryWith(t: TestContext, script: string): Repository {
-  const location = mkdtempSync(join(tmpdir(), "trivet-restic-"));
-  t.after(() => rmSync(location, { recursive: true }));
+  const location = temporaryDirectory(t);
   const binary = join(location, "restic");
   writeFileSync(binary, `#!/bin/sh\n${script}`, { mode: 0o755 });
   return new Repository({

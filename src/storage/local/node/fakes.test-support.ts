@@ -1,7 +1,5 @@
-/** Test fakes: a silent logger, and project quotas that record limits without enforcing them. */
+/** Fake project quotas, which record limits without enforcing them. */
 import type { Quotas } from "./directories.ts";
-
-export const quiet = { debug() {}, info() {}, warn() {}, error() {} };
 
 export class FakeQuotas implements Quotas {
   readonly limits = new Map<number, number>();

@@ -10,10 +10,11 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import * as v from "valibot";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { parseHandle, storageCalls } from "../plan/calls.ts";
 import type { NewVolume } from "../plan/calls.ts";
 import { mebibyte, parsePlacement, remainingCapacity } from "../plan/placement.ts";
-import { FakeQuotas, quiet } from "./fakes.test-support.ts";
+import { FakeQuotas } from "./fakes.test-support.ts";
 import { StorageCallHandler } from "./call-handler.ts";
 import { deleteVolumes, describeVolumeRemoval } from "./removal.ts";
 import { VolumeStore } from "./store.ts";
@@ -32,7 +33,7 @@ async function setUp(t: TestContext, overrides: Partial<StoreOptions> = {}) {
     const store = new VolumeStore({
       directory,
       clock: systemClock,
-      logger: quiet,
+      logger: silentLogger,
       quotas: noQuotas,
       ...overrides,
     });

@@ -6,9 +6,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { mebibyte } from "../plan/placement.ts";
-import { quiet } from "./fakes.test-support.ts";
 import { deleteVolumes, describeVolumeRemoval } from "./removal.ts";
 import { VolumeStore } from "./store.ts";
 
@@ -24,7 +24,7 @@ async function setUp(t: TestContext) {
   async function start(): Promise<VolumeStore> {
     const started = new VolumeStore({
       directory,
-      logger: quiet,
+      logger: silentLogger,
       clock: {
         nowMs: () => time.wallMs,
         monotonicMs: () => time.monotonicMs,

@@ -1,19 +1,22 @@
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "#lib/async/system-clock.ts";
-import { quiet } from "#storage/local/node/fakes.test-support.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { copyFilesOf } from "#storage/local/node/image-files.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { writeCopyFile } from "../node/copy-files.ts";
 import { findOwnLastCopies, guardLastCopies } from "./last-copies.ts";
 
 test("without the cluster, only a copy that is known to be stale may be deleted", async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "trivet-copies-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
-  const store = new VolumeStore({ directory: join(dataDir, "storage"), clock: systemClock, logger: quiet });
+  const dataDir = temporaryDirectory(t);
+  const store = new VolumeStore({
+    directory: join(dataDir, "storage"),
+    clock: systemClock,
+    logger: silentLogger,
+  });
   await store.start();
   const placement = { enforcement: "none", fsType: "ext4", overcommit: 1 } as const;
   await store.create({ id: "a", owner: "shop/data", placement, sizeBytes: 1, isBlock: false });

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { initialStatus } from "../protocol/verification.ts";
 import { VolumeHandover } from "./handover.ts";
@@ -26,7 +27,7 @@ function shutDown(nodeName: "a" | "b", { isShared = false } = {}) {
     copies: new Map([["volume", copy]]),
     reconciler: { enqueue() {}, statusOf: () => status },
     clock,
-    logger: { debug() {}, info() {}, warn() {}, error() {} },
+    logger: silentLogger,
   });
   let hasEnded = false;
   void handover

@@ -12,8 +12,8 @@ import { createClient } from "#kube/client/client.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { primaryAnnotation } from "#kube/kinds/storage/replicated-volume.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
+import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { VolumeLayout } from "#node/volumes/layout.ts";
-import { quiet } from "#storage/local/node/fakes.test-support.ts";
 import { imageOf } from "#storage/local/node/image-files.ts";
 import { startNodeStorage } from "#storage/local/node/node-storage.ts";
 import { storeOf } from "#storage/local/node/removal.ts";
@@ -66,7 +66,7 @@ function fakeHost(
 async function setUp(t: TestContext, client?: ApiClient) {
   const dataDir = fs.mkdtempSync(join(tmpdir(), "trivet-hooks-"));
   const paths = nodePaths(dataDir);
-  const common = { clock: systemClock, logger: quiet };
+  const common = { clock: systemClock, logger: silentLogger };
   const transport = t.mock.fn(async () => ({ status: 404, headers: {}, body: Buffer.from("") }));
   const hooks = nodeHooks({
     ...common,
