@@ -7,7 +7,7 @@ import { applyObjects } from "#addons/manager/objects.ts";
 import { devicesAddonAnnotation, hostDevices } from "#kube/kinds/node/host-device.ts";
 import type { HostDeviceSpec } from "#kube/kinds/node/host-device.ts";
 import { nodes } from "#kube/kinds/resources.ts";
-import { commandLineOf, readStat } from "#lib/host/processes.ts";
+import { commandLineOf, topmostOf } from "#lib/host/processes.ts";
 import { must, waitFor } from "../../harness/harness.ts";
 import { nodeName } from "./scratch-node.ts";
 import type { ScratchNode } from "./scratch-node.ts";
@@ -72,8 +72,5 @@ export function guardsOf({ directory }: ScratchNode): number[] {
       const command = commandLineOf(pid);
       return command.includes("trivet-device-guard") && command.some((each) => each.startsWith(directory));
     });
-  return shells.filter((pid) => {
-    const parent = readStat(pid)?.parent;
-    return parent !== undefined && !shells.includes(parent);
-  });
+  return topmostOf(shells);
 }

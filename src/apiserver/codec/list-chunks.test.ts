@@ -60,9 +60,7 @@ const representations: Record<string, Representation> = {
 };
 
 async function bytesOf(list: StreamedList): Promise<Buffer> {
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of list) chunks.push(chunk);
-  return Buffer.concat(chunks);
+  return Buffer.concat(await Array.fromAsync(list));
 }
 
 for (const [title, representation] of Object.entries(representations)) {

@@ -7,7 +7,7 @@ import { after, before, test } from "node:test";
 import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { ApiServer } from "./server.ts";
-import { testServer } from "./server.test-support.ts";
+import { sendRaw, testServer } from "./server.test-support.ts";
 import { encodeProtobuf, hasProtobufForm } from "#apiserver/codec/protobuf-object.ts";
 import { toYaml } from "#kube/yaml/write.ts";
 import { validRequests } from "./valid-requests.test-support.ts";
@@ -24,34 +24,12 @@ before(async () => {
   api = testServer({ backend, logger: { debug: noop, info: noop, warn: noop, error } });
   await api.ready();
   for (const { path, object } of validRequests)
-    await send("POST", path, "application/json", JSON.stringify(object));
+    await sendRaw(api, "POST", path, "application/json", JSON.stringify(object));
 });
 after(async () => {
   await api.close();
   await backend.close();
 });
-
-async function send(
-  method: string,
-  target: string,
-  type: string,
-  body: string | Uint8Array,
-): Promise<{ status: number; text: string }> {
-  const [path = "", query = ""] = target.split("?");
-  const abort = new AbortController();
-  const response = await api.handler({
-    method,
-    path,
-    query,
-    headers: { accept: "application/json", "content-type": type },
-    body: typeof body === "string" ? Buffer.from(body) : body,
-    signal: abort.signal,
-    user: { name: "admin", groups: ["system:masters"] },
-  });
-  abort.abort();
-  const text = response.body instanceof Uint8Array ? Buffer.from(response.body).toString() : "";
-  return { status: response.status, text };
-}
 
 /** Sends a request. Fails if the server logs an error or uses too much CPU time. */
 async function assertHandled(
@@ -62,7 +40,7 @@ async function assertHandled(
 ): Promise<void> {
   failures.length = 0;
   const before = process.threadCpuUsage();
-  await send(method, target, type, body);
+  await sendRaw(api, method, target, type, body);
   assert.deepEqual(failures, []);
   assert.ok(process.threadCpuUsage(before).user < 5e6, "the request used too much CPU time");
 }
@@ -342,7 +320,7 @@ test("random selectors and list options cause no internal error", async () => {
 
 test("mutated continue tokens cause no internal error", async () => {
   const path = "/apis/rbac.authorization.k8s.io/v1/clusterroles";
-  const page = JSON.parse((await send("GET", `${path}?limit=1`, "", "")).text) as {
+  const page = JSON.parse((await sendRaw(api, "GET", `${path}?limit=1`, "", "")).text) as {
     metadata: { continue: string };
   };
   const token = JSON.parse(Buffer.from(page.metadata.continue, "base64url").toString()) as object;

@@ -5,7 +5,7 @@ import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { ApiServer } from "./server.ts";
-import { testServer } from "./server.test-support.ts";
+import { sendRaw, testServer } from "./server.test-support.ts";
 
 const failures: string[] = [];
 const logger: Logger = {
@@ -31,25 +31,6 @@ const objects = "/api/v1/namespaces/default/configmaps";
 const namespacePath = "/api/v1/namespaces/default";
 const yaml = "application/yaml";
 const patchType = (name: string): string => `application/${name}+json`;
-
-async function send(
-  method: string,
-  target: string,
-  type: string,
-  body: string | Uint8Array,
-): Promise<number> {
-  const [path = "", query = ""] = target.split("?");
-  const response = await api.handler({
-    method,
-    path,
-    query,
-    headers: { accept: "application/json", "content-type": type },
-    body: typeof body === "string" ? Buffer.from(body) : body,
-    signal: new AbortController().signal,
-    user: { name: "admin", groups: ["system:masters"] },
-  });
-  return response.status;
-}
 
 const nested = (count: number, open: string, close: string): string =>
   open.repeat(count) + close.repeat(count);
@@ -191,7 +172,7 @@ const cases: readonly [
 for (const [name, expected, method, target, type, body] of cases) {
   test(`${name}: ${expected}`, async () => {
     const before = process.threadCpuUsage();
-    assert.equal(await send(method, target, type, body), expected);
+    assert.equal((await sendRaw(api, method, target, type, body)).status, expected);
     assert.ok(process.threadCpuUsage(before).user < 2e6, "the request used too much CPU time");
     assert.deepEqual(failures, []);
   });
@@ -290,7 +271,7 @@ test("random bodies cause no internal error", async () => {
       async (method, target, type, content) => {
         failures.length = 0;
         const [path = "", query = ""] = target.split("?");
-        await send(method, `${path}?${query}&dryRun=All`, type, content);
+        await sendRaw(api, method, `${path}?${query}&dryRun=All`, type, content);
         assert.deepEqual(failures, []);
       },
     ),

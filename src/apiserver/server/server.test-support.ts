@@ -88,3 +88,27 @@ export async function untilServed(send: JsonClient, group: string): Promise<void
   }
   assert.fail(`${group} is not served`);
 }
+
+/** Sends a body of any type as an administrator. A streamed response is aborted, and its text is empty. */
+export async function sendRaw(
+  api: ApiServer,
+  method: string,
+  target: string,
+  type: string,
+  body: string | Uint8Array,
+): Promise<{ status: number; text: string }> {
+  const [path = "", query = ""] = target.split("?");
+  const abort = new AbortController();
+  const response = await api.handler({
+    method,
+    path,
+    query,
+    headers: { accept: "application/json", "content-type": type },
+    body: typeof body === "string" ? Buffer.from(body) : body,
+    signal: abort.signal,
+    user: { name: "admin", groups: ["system:masters"] },
+  });
+  abort.abort();
+  const text = response.body instanceof Uint8Array ? Buffer.from(response.body).toString() : "";
+  return { status: response.status, text };
+}

@@ -3,11 +3,12 @@
  * leaves the commands unchanged. `scenario.test-support.ts` describes the format.
  */
 import assert from "node:assert/strict";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { controllersFor } from "#control-plane/manager/control-loops.ts";
 import type { ManagerOptions } from "#control-plane/manager/options.ts";
+import { assertGolden } from "#lib/testing/golden.test-support.ts";
 import type { Controller } from "./controller.ts";
 import { int64Limits, setEveryInt64 } from "./extreme-integers.test-support.ts";
 import { runScenarios } from "./scenario.test-support.ts";
@@ -35,8 +36,7 @@ for (const { name } of controllers()) {
     const titles = recorded.split("\n").filter((line) => line.startsWith("# "));
     assert.ok(titles.length >= minScenarios, `${name} has only ${titles.length} scenarios`);
     const actual = runScenarios(recorded, () => controllers().find((each) => each.name === name)!);
-    if (process.env["UPDATE_GOLDEN"] === "1") writeFileSync(path, actual);
-    else assert.equal(actual, recorded);
+    assertGolden(path, actual);
   });
 
   test(`${name} plans with every int64 at its limits`, () => {

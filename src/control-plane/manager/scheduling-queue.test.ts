@@ -8,12 +8,12 @@
  *   remove POD             removes a pod
  *   within 10s             advances the clock, and prints the pods that were dequeued
  */
-import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { runBlock } from "#control-plane/controllers/scenario.test-support.ts";
 import type { ClusterChange } from "#control-plane/scheduler/queueing-hints.ts";
+import { assertGolden } from "#lib/testing/golden.test-support.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { SchedulingQueue } from "./scheduling-queue.ts";
 
@@ -29,8 +29,7 @@ test("the scheduling queue matches its golden scenarios", async () => {
     results.push(runBlock(block, () => output));
   }
   const actual = `${results.join("\n\n")}\n`;
-  if (process.env["UPDATE_GOLDEN"] === "1") writeFileSync(path, actual);
-  else assert.equal(actual, recorded);
+  assertGolden(path, actual);
 });
 
 class Scenario {

@@ -7,7 +7,7 @@
  *   schedule KEY...       schedules and binds these pods, one after another
  */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { int64Limits, setEveryInt64 } from "#control-plane/controllers/extreme-integers.test-support.ts";
@@ -27,6 +27,7 @@ import {
 } from "#kube/kinds/resources.ts";
 import type { Pod } from "#kube/kinds/resources.ts";
 import { SchedulerCache } from "#control-plane/manager/scheduler-cache.ts";
+import { assertGolden } from "#lib/testing/golden.test-support.ts";
 import { schedule } from "./schedule.ts";
 
 const directory = join(import.meta.dirname, "testdata");
@@ -36,8 +37,7 @@ for (const name of readdirSync(directory)) {
   test(`scheduling scenarios: ${name.replace(".txt", "")}`, () => {
     const recorded = readFileSync(path, "utf8");
     const actual = runScenarios(recorded);
-    if (process.env["UPDATE_GOLDEN"] === "1") writeFileSync(path, actual);
-    else assert.equal(actual, recorded);
+    assertGolden(path, actual);
   });
 
   test(`scheduling with every int64 at its limits: ${name.replace(".txt", "")}`, () => {

@@ -4,10 +4,10 @@
  * `testing/scenario.ts` describes the language.
  */
 
-import assert from "node:assert/strict";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import test from "node:test";
+import { assertGolden } from "#lib/testing/golden.test-support.ts";
 import { Scenario } from "./testing/scenario.ts";
 
 const directory = join(import.meta.dirname, "testdata");
@@ -18,8 +18,7 @@ for (const name of readdirSync(directory).sort()) {
   const title = /^# (.*)$/m.exec(recorded)?.[1] ?? "";
   test(`scenario ${name.replace(".txt", "")}: ${title}`, () => {
     const actual = runScenario(recorded);
-    if (process.env["UPDATE_GOLDEN"] === "1") writeFileSync(path, actual);
-    assert.equal(actual, process.env["UPDATE_GOLDEN"] === "1" ? readFileSync(path, "utf8") : recorded);
+    assertGolden(path, actual);
   });
 }
 

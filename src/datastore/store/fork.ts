@@ -7,7 +7,7 @@
 
 import type { DatabaseSync } from "node:sqlite";
 import { StatusError } from "#lib/base/errors.ts";
-import { revisionAtTime } from "./revision-at.ts";
+import { iso, revisionAtTime } from "./revision-at.ts";
 import { readRevisionTimes, removeRevisionTimesAfter } from "./revision-times.ts";
 import type { StorePosition } from "./stored-position.ts";
 import { parsePosition } from "./stored-position.ts";
@@ -113,8 +113,4 @@ function outsideHistoryError(requested: string, available: string): StatusError 
     "BadRequest",
     `${requested} is outside the retained history, which covers ${available}`,
   );
-}
-
-function iso(timeMs: number): string {
-  return new Date(timeMs).toISOString();
 }

@@ -120,6 +120,6 @@ function findPause(timestamps: readonly Timestamp[], timeMs: number): string | u
   return undefined;
 }
 
-function iso(timeMs: number): string {
+export function iso(timeMs: number): string {
   return new Date(timeMs).toISOString();
 }

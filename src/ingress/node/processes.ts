@@ -6,7 +6,7 @@ import { hash } from "node:crypto";
 import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from "node:fs";
 import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { waitUntil } from "#lib/async/wait.ts";
-import { commandLineOf, findTopmost, sendSignal } from "#lib/host/processes.ts";
+import { commandLineOf, sendSignal, topmostOf } from "#lib/host/processes.ts";
 import { unmountSecretFiles } from "./secret-files.ts";
 
 /**
@@ -18,7 +18,7 @@ export function prefaceScriptOf(dir: string): string {
 }
 
 export function findNginxMaster(dir: string): number | undefined {
-  return findTopmost(processesIn(dir).filter((pid) => isMaster(pid, dir)));
+  return topmostOf(processesIn(dir).filter((pid) => isMaster(pid, dir)))[0];
 }
 
 export function isMaster(pid: number, dir: string): boolean {

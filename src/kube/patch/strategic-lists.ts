@@ -1,8 +1,8 @@
 /** Identifies, checks and orders the elements of the lists in a strategic merge patch. */
-import { StatusError } from "#lib/base/errors.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import { goText, goTypeName } from "#kube/kinds/go/json-value.ts";
+import { unclassifiedError } from "#lib/base/status.ts";
 
 /** An element with its positions in the requested order and in the live list. A missing position is -1. */
 interface Ranked {
@@ -56,15 +56,15 @@ function positionIn(list: unknown[], mergeKey: string): (element: unknown) => nu
 export function identityOf(element: unknown, mergeKey: string): unknown {
   const identity = mergeKey === "" ? element : asObject(element)[mergeKey];
   if (identity !== undefined) return identity;
-  throw patchFailure(`map: ${goText(element)} does not contain declared merge key: ${mergeKey}`);
+  throw unclassifiedError(`map: ${goText(element)} does not contain declared merge key: ${mergeKey}`);
 }
 
 /** Throws unless all elements have one type, which is not a list. */
 export function checkUniform(live: unknown[], changes: unknown[]): void {
   const all = [...live, ...changes];
-  if (Array.isArray(all[0])) throw patchFailure("lists of lists are not supported");
+  if (Array.isArray(all[0])) throw unclassifiedError("lists of lists are not supported");
   if (all.some((each) => goTypeName(each) !== goTypeName(all[0])))
-    throw patchFailure(`list element types are not identical: ${goText([live, changes])}`);
+    throw unclassifiedError(`list element types are not identical: ${goText([live, changes])}`);
 }
 
 /** An absent list is empty. */
@@ -78,10 +78,5 @@ export function asObject(value: unknown): JsonObject {
 
 function rejectType(value: unknown, expected: unknown): never {
   const actual = value === null ? "%!s(<nil>)" : goTypeName(value);
-  throw patchFailure(`expected a ${goTypeName(expected)}, but received a ${actual}`);
-}
-
-/** Upstream returns these errors with code 500 and no reason. */
-export function patchFailure(message: string): StatusError {
-  return new StatusError("", message);
+  throw unclassifiedError(`expected a ${goTypeName(expected)}, but received a ${actual}`);
 }

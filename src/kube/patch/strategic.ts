@@ -8,9 +8,10 @@ import { StatusError } from "#lib/base/errors.ts";
 import type { Schema } from "#kube/kinds/schema.ts";
 import { findSchema } from "#kube/kinds/schemas.ts";
 import { goText, goTypeName } from "#kube/kinds/go/json-value.ts";
+import { unclassifiedError } from "#lib/base/status.ts";
 import { elementSchema, memberSchema, resolveSchema } from "./apply/schema-tree.ts";
 import type { SchemaLookup } from "./apply/schema-tree.ts";
-import { arrange, asList, asObject, checkUniform, identityOf, patchFailure } from "./strategic-lists.ts";
+import { arrange, asList, asObject, checkUniform, identityOf } from "./strategic-lists.ts";
 import { cloneJson, isObject, getOwn, setMember } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 
@@ -118,13 +119,13 @@ function assignInOrder(change: unknown, order: unknown[]): Edit {
   return (old, type) => {
     const [live, changes, mergeKey] = [asList(old), asList(change), mergeKeyOf(type)];
     if (order.length > 0 && !agreesWithOrder(changes, order, mergeKey))
-      throw patchFailure(
+      throw unclassifiedError(
         `The order in patch list:\n${goText(changes)}\n doesn't match ${orderPrefix} list:\n${goText(order)}\n`,
       );
     const value =
       old === undefined ? asLiteral(change) : change === undefined ? old : assign(change)(old, type);
     if (value === undefined) return undefined;
-    if (live.length + changes.length === 0) throw patchFailure("no elements in any of the given slices");
+    if (live.length + changes.length === 0) throw unclassifiedError("no elements in any of the given slices");
     checkUniform(live, changes);
     return arrange(asList(value), order, live, mergeKey);
   };
@@ -149,10 +150,11 @@ function patchList(live: unknown[], changes: unknown[], type: FieldType): unknow
   if (!isObject(live[0] ?? changes[0]))
     return arrange([...new Set([...live, ...changes])], changes, live, "");
   const mergeKey = mergeKeyOf(type);
-  if (mergeKey === "") throw patchFailure("cannot merge lists without merge key for type struct");
+  if (mergeKey === "") throw unclassifiedError("cannot merge lists without merge key for type struct");
   const byVerb: Record<Verb, JsonObject[]> = { edit: [], delete: [], replace: [] };
   for (const each of changes.map(asObject)) {
-    if (each[directive] === "merge") throw patchFailure("merging lists cannot yet be specified in the patch");
+    if (each[directive] === "merge")
+      throw unclassifiedError("merging lists cannot yet be specified in the patch");
     byVerb[verbOf(each)].push(each);
   }
   const edits = byVerb.edit;
@@ -206,7 +208,7 @@ function verbOf(patch: JsonObject): Verb {
   const verb = patch[directive];
   if (verb === undefined || verb === "delete" || verb === "replace") return verb ?? "edit";
   const text = typeof verb === "string" ? verb : `%!s(${goTypeName(verb)}=${goText(verb)})`;
-  throw patchFailure(`unknown patch type: ${text} in map: ${goText(patch)}`);
+  throw unclassifiedError(`unknown patch type: ${text} in map: ${goText(patch)}`);
 }
 
 function hasDirective(value: unknown): boolean {

@@ -96,7 +96,7 @@ export function unauthorizedError(): StatusError {
   return new StatusError("Unauthorized", "Unauthorized");
 }
 
-/** Upstream returns a Status without a reason for failures that it does not classify. */
+/** Upstream returns a Status with code 500 and no reason for failures that it does not classify. */
 export function unclassifiedError(message: string): StatusError {
   return new StatusError("", message);
 }

@@ -24,9 +24,9 @@ function readNulSeparated(pid: number, file: string): string[] {
   }
 }
 
-/** Picks a daemon from the processes with its command line, which a forked child keeps until it sets its own. */
-export function findTopmost(pids: readonly number[]): number | undefined {
-  return pids.find((pid) => {
+/** Picks the daemons from the processes with their command line, which a forked child keeps until it sets its own. */
+export function topmostOf(pids: readonly number[]): number[] {
+  return pids.filter((pid) => {
     const parent = readStat(pid)?.parent;
     return parent !== undefined && !pids.includes(parent);
   });

@@ -1,6 +1,6 @@
 /**
  * Reads test data: the recordings of Kubernetes in the repository, and other projects' files outside it.
- * testdata/README.md describes both.
+ * testdata/README.md describes both. Also compares output with golden files.
  */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -77,4 +77,10 @@ function readArchive(archive: string): Map<string, string> {
   for (let index = 1; index < parts.length; index += 2) files.set(parts[index]!, parts[index + 1]!);
   archives.set(archive, files);
   return files;
+}
+
+/** Compares `actual` with the file. With `UPDATE_GOLDEN=1`, rewrites the file instead. */
+export function assertGolden(path: string, actual: string): void {
+  if (process.env["UPDATE_GOLDEN"] === "1") writeFileSync(path, actual);
+  else assert.equal(actual, readFileSync(path, "utf8"));
 }

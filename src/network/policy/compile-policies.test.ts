@@ -1,8 +1,8 @@
 /** Tests the policy compiler against a golden ruleset and on edge cases. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
+import { assertGolden } from "#lib/testing/golden.test-support.ts";
 import { compilePolicies } from "./compile-policies.ts";
 import { labelKeysOf } from "./pod-view.ts";
 import { renderChange, renderRuleset } from "#network/nftables/ruleset.ts";
@@ -198,11 +198,8 @@ function pod(
   } as Pod;
 }
 
-/** `UPDATE_GOLDEN=1` rewrites the golden files. */
 function expectGolden(name: string, actual: string): void {
-  const path = `${import.meta.dirname}/testdata/${name}`;
-  if (process.env["UPDATE_GOLDEN"]) writeFileSync(path, actual);
-  assert.equal(actual, readFileSync(path, "utf8"));
+  assertGolden(`${import.meta.dirname}/testdata/${name}`, actual);
 }
 
 test("octets with leading zeros in an ipBlock are decimal", () => {

@@ -1,9 +1,9 @@
 /** Tests the Service rules and their incremental updates, partly against golden files. */
 import assert from "node:assert/strict";
-import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
 
 import { closedPortsOf } from "#kube/contracts/closed-ports.ts";
+import { assertGolden } from "#lib/testing/golden.test-support.ts";
 import type { EndpointSlice, Service } from "#network/state/objects.ts";
 import { compileHooks } from "./compile-hooks.ts";
 import type { ProxyNode } from "./compile-hooks.ts";
@@ -370,9 +370,6 @@ function slice(name: string, ports: object[], endpoints: [ip: string, nodeName: 
   };
 }
 
-/** `UPDATE_GOLDEN=1` rewrites the golden files. */
 function expectGolden(name: string, actual: string): void {
-  const path = `${import.meta.dirname}/testdata/${name}`;
-  if (process.env["UPDATE_GOLDEN"]) writeFileSync(path, actual);
-  assert.equal(actual, readFileSync(path, "utf8"));
+  assertGolden(`${import.meta.dirname}/testdata/${name}`, actual);
 }

@@ -115,9 +115,10 @@ async function unpack(archive: Buffer): Promise<Map<string, string>> {
   const tar = extract();
   tar.end(gunzipSync(archive));
   for await (const entry of tar) {
-    const chunks: Buffer[] = [];
-    for await (const chunk of entry) chunks.push(chunk as Buffer);
-    files.set(entry.header.name.replace(/^[^/]+\//, ""), Buffer.concat(chunks).toString());
+    files.set(
+      entry.header.name.replace(/^[^/]+\//, ""),
+      Buffer.concat(await Array.fromAsync(entry as AsyncIterable<Buffer>)).toString(),
+    );
   }
   return files;
 }

@@ -1,6 +1,7 @@
 /** Selects the pods and ports that back a Service, for both the Endpoints and the EndpointSlice controller. */
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
 import { servingPorts } from "#kube/kinds/core/host-ports.ts";
+import { familyOf } from "#kube/kinds/ip-families.ts";
 import type { EndpointAddress, EndpointPort, ServicePort } from "#kube/kinds/types/core-v1.d.ts";
 import { pods, services } from "#kube/kinds/resources.ts";
 import type { Pod, Service } from "#kube/kinds/resources.ts";
@@ -93,11 +94,6 @@ function targetPort(pod: Pod, port: ServicePort): number | undefined {
 
 export function familiesOf({ spec }: Service): string[] {
   return spec.ipFamilies?.length ? spec.ipFamilies : ["IPv4"];
-}
-
-/** The address must be in canonical form, in which an IPv4-mapped address is IPv4. */
-export function familyOf(ip: string): string {
-  return ip.includes(":") ? "IPv6" : "IPv4";
 }
 
 /** Describes the pod as a backend of the Service. Returns undefined if it has no address of the IP family. */

@@ -1,5 +1,6 @@
 /** Copies the Endpoints that users write for a Service without a selector into EndpointSlices, which proxies read. */
 import { canonicalAddress } from "#kube/kinds/canonical-address.ts";
+import { familyOf } from "#kube/kinds/ip-families.ts";
 import { endpoints, endpointSlices, services } from "#kube/kinds/resources.ts";
 import type { Endpoints, Service } from "#kube/kinds/resources.ts";
 import type { EndpointAddress, EndpointSubset } from "#kube/kinds/types/core-v1.d.ts";
@@ -10,7 +11,7 @@ import type { Controller, Plan, View } from "../controller.ts";
 import { equal, omitEmpty } from "../equality.ts";
 import { controllerReference, isControlledBy } from "../owner.ts";
 import { triggerTimeAnnotation } from "./change-clock.ts";
-import { familyOf, hasSelector, maxPortAddressPairs } from "./endpoint-addresses.ts";
+import { hasSelector, maxPortAddressPairs } from "./endpoint-addresses.ts";
 import {
   layoutOf,
   managedLabels,

@@ -13,6 +13,7 @@ import { isAllocatableIp } from "#kube/kinds/networking/service-cidr.ts";
 import { parseServiceCidrs } from "#kube/kinds/networking/service-cidr-ranges.ts";
 import { ipAddresses, serviceCidrs } from "#kube/kinds/resources.ts";
 import type { IpAddress, ServiceCidr } from "#kube/kinds/resources.ts";
+import { isTerminating } from "../owner.ts";
 
 const finalizer = "networking.k8s.io/service-cidr-finalizer";
 const ready = { type: "Ready", status: "True", reason: "", message: "Kubernetes Service CIDR is ready" };
@@ -57,10 +58,6 @@ export const serviceCidrController: Controller = {
 
 function terminatingRanges(view: View): string[] {
   return view.list(serviceCidrs).filter(isTerminating).map(keyOf);
-}
-
-function isTerminating({ metadata }: ServiceCidr): boolean {
-  return metadata.deletionTimestamp !== undefined;
 }
 
 function hasFinalizer({ metadata }: ServiceCidr): boolean {

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setImmediate as settle } from "node:timers/promises";
 import type { Backend, WatchEvent } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
@@ -85,12 +86,6 @@ async function write(backend: Backend, count: number): Promise<void> {
     await backend.transact({ compare: [], success: [{ type: "put", key: `/k${at}`, value }], failure: [] });
     await settle();
   }
-}
-
-function settle(): Promise<void> {
-  return new Promise((resolve) => {
-    setImmediate(resolve);
-  });
 }
 
 test("a stalled client costs at most one window of memory and misses no event", async () => {

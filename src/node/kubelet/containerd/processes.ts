@@ -8,11 +8,11 @@ import { basename, dirname, isAbsolute, join } from "node:path";
 import { readIfExists } from "#lib/host/files.ts";
 import { canonicalPath, findExecutable } from "#lib/host/paths.ts";
 import {
-  waitForProcessExit,
   commandLineOf,
-  findTopmost,
   sendSignal,
   sharesNamespace,
+  topmostOf,
+  waitForProcessExit,
 } from "#lib/host/processes.ts";
 import { run } from "#lib/host/subprocess.ts";
 
@@ -60,7 +60,7 @@ export function networkNamespacesInUse(): Set<number> | undefined {
 
 /** Returns the PID of the containerd whose config.toml is in `dir`. */
 export function findDaemon(dir: string): number | undefined {
-  return findTopmost(processesOf(join(dir, "config.toml")));
+  return topmostOf(processesOf(join(dir, "config.toml")))[0];
 }
 
 export function findShims(socket: string): number[] {

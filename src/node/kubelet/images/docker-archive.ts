@@ -67,9 +67,7 @@ export async function tar(entries: readonly LayerEntry[]): Promise<Buffer> {
     else archive.entry(header);
   }
   archive.finalize();
-  const chunks: Buffer[] = [];
-  for await (const chunk of archive as AsyncIterable<Buffer>) chunks.push(chunk);
-  return Buffer.concat(chunks);
+  return Buffer.concat(await Array.fromAsync(archive as AsyncIterable<Buffer>));
 }
 
 export function sha256(data: Uint8Array): string {

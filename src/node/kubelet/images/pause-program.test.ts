@@ -48,9 +48,7 @@ test("the archive is reproducible and names its image", async () => {
   const reader = extract();
   reader.end(archive);
   for await (const entry of reader) {
-    const chunks: Buffer[] = [];
-    for await (const chunk of entry as AsyncIterable<Buffer>) chunks.push(chunk);
-    files.set(entry.header.name, Buffer.concat(chunks));
+    files.set(entry.header.name, Buffer.concat(await Array.fromAsync(entry as AsyncIterable<Buffer>)));
   }
   const manifest = JSON.parse(files.get("manifest.json")!.toString()) as {
     RepoTags: string[];
