@@ -45,7 +45,7 @@ export class SimulatedLinks {
   }
 
   connects(from: number, to: number): boolean {
-    return !this.#cut.has(`${from}>${to}`);
+    return this.#cut.size === 0 || !this.#cut.has(`${from}>${to}`);
   }
 
   /** Cuts one direction. */

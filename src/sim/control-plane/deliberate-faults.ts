@@ -79,14 +79,15 @@ export const controlPlaneFaults: Record<string, ControlPlaneFault> = {
   "orphans are not garbage collected": { only: [], install: collectNothing },
 };
 
-/** Returns the first seed, starting at 1, that detects the bug. */
+/** Returns the first of `limit` seeds that detects the bug. */
 export async function findControlPlaneFault(
   fault: ControlPlaneFault,
   limit: number,
+  firstSeed = 1,
 ): Promise<{ seed: number; message: string } | undefined> {
   const undo = fault.install?.();
   try {
-    for (let seed = 1; seed <= limit; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + limit; seed++) {
       try {
         await new ControlPlaneSimulation(seed, {
           ...(fault.only === undefined ? {} : { only: fault.only }),

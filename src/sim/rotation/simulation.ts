@@ -3,7 +3,7 @@
  * power, leaders change, and each node stores and reports its position in separate steps.
  */
 import { initialPosition, isBefore, keyUseAt } from "#cluster/pki/phases.ts";
-import type { Position } from "#cluster/pki/phases.ts";
+import type { KeyUse, Position } from "#cluster/pki/phases.ts";
 import type { Participant } from "#cluster/rotation/messages.ts";
 import { planRotation, tokenRereadMs } from "#cluster/rotation/plan.ts";
 import type { PhaseTimes } from "#cluster/rotation/plan.ts";
@@ -50,7 +50,9 @@ export class RotationSimulation {
     this.#seed = seed;
     this.#random = new SeededRandom(seed);
     this.#options = options;
-    this.#use = options.keyUse ?? keyUseAt;
+    // The checks compare every pair of machines at each step, but positions rarely change.
+    const uses = new Map<Position, KeyUse>();
+    this.#use = (position) => uses.getOrInsertComputed(position, options.keyUse ?? keyUseAt);
     const third = this.#random.chance(0.5) ? "witness" : "control-plane";
     const roles = ["control-plane", "control-plane", third, "control-plane", "worker", "worker"] as const;
     this.#machines = roles.map((role, index) => ({

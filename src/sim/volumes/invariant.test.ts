@@ -30,9 +30,14 @@ for (let seed = 1; seed <= seeds; seed++)
   test(`seed ${seed}: no data is deleted without a request`, async () =>
     assert.ifError(await findLoss(seed)));
 
-for (const unguarded of ["undo", "restore", "trash"] as const)
+// A seed takes seconds, so each search starts at one that is known to lose data.
+for (const [unguarded, firstSeed] of [
+  ["undo", 3],
+  ["restore", 2],
+  ["trash", 4],
+] as const)
   test(`a loss is found when ${unguarded} bypasses the guard`, async (t) => {
-    let seed = 1;
+    let seed: number = firstSeed;
     while ((await findLoss(seed, unguarded)) === undefined)
       assert.ok(++seed <= searchedSeedsMax, "no seed lost data");
     t.diagnostic(`found by seed ${seed}`);
