@@ -3,7 +3,9 @@ import { generateKeyPairSync, sign } from "node:crypto";
 import { test } from "node:test";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { readRequest } from "#cluster/pki/signing.ts";
+import { pemOf } from "#control-plane/controllers/access/certificate-request.ts";
 import { certificateSigningRequests } from "#kube/kinds/resources.ts";
+import type { CertificateSigningRequest } from "#kube/kinds/resources.ts";
 import { subjectValues } from "./request-subject.ts";
 
 const keys = generateKeyPairSync("ec", { namedCurve: "P-256" });
@@ -50,7 +52,6 @@ function ambiguous(text: string): Record<string, string> {
     "a padded OID": requestWith(der(12, bytes), hex("06045504800a")),
     "a long tag": requestWith(Buffer.concat([hex("1f"), der(12, bytes)])),
     "a constructed string": requestWith(der(0x2c, der(12, bytes))),
-    "a hidden block": `x${requestWith(der(28, utf32(text, 0))).replaceAll("CERTIFICATE REQUEST", "X")}${requestWith(der(12, hex("61")))}`,
   };
 }
 
@@ -81,4 +82,12 @@ test("admission reads the subject that the signer reads, or none", async () => {
     assert.deepEqual(subjectValues(btoa(pem), "organization"), (await readRequest(pem)).organizations, name);
   for (const [name, pem] of Object.entries(ambiguous("team")))
     assert.equal(subjectValues(btoa(pem), "commonName"), undefined, name);
+});
+
+test("a block that admission does not read does not reach the signer", async () => {
+  const hidden = requestWith(der(12, Buffer.from("system:masters"))).replaceAll("CERTIFICATE REQUEST", "X");
+  const request = btoa(`x${hidden}${requestWith(der(12, Buffer.from("team")))}`);
+  assert.deepEqual(subjectValues(request, "organization"), ["team"]);
+  const signed = await readRequest(pemOf({ spec: { request } } as CertificateSigningRequest));
+  assert.deepEqual(signed.organizations, ["team"]);
 });
