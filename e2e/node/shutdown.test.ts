@@ -74,7 +74,7 @@ test("a node that boots without a quorum runs its static pods", { skip: skipUnle
   });
   await hosts.mustRun("n1", [launcher, "up", "--kubelet-config", settings]);
   const restarts = async () => {
-    const { status = {} } = await lab.api.get(pods, "own-n1");
+    const { status } = await lab.api.get(pods, "own-n1");
     return isReady(status) && status.containerStatuses?.[0]?.restartCount;
   };
   await waitFor("the mirror pod", async () => (await restarts()) === 0);

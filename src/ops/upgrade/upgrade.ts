@@ -47,7 +47,7 @@ interface UpgradeOptions extends Pick<Rollout, "timeoutMs" | "isForced" | "step"
   isDryRun: boolean;
   allowsUnsigned: boolean;
   /** Shows the findings of the new release that do not block the upgrade. */
-  report(findings: Findings): void;
+  report: (findings: Findings) => void;
 }
 
 export interface CheckedPlan extends Plan, Pick<Rollout, "unreachable"> {
