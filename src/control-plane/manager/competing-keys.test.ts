@@ -128,7 +128,11 @@ async function hangFirstWrite(
     write(resource, () => applyMergePatch(world.get(resource, scope, name), body) as KubeObject);
   const put = (resource: Resource, object: KubeObject) => write(resource, () => object);
   const client = { create: put, update: put, patch } as unknown as ApiClient;
-  const view = Object.assign(world, { ensure() {}, onChange() {}, apply() {} }) as unknown as SharedView;
+  const view = Object.assign(world, {
+    ensure() {},
+    onChange: () => () => {},
+    apply() {},
+  }) as unknown as SharedView;
   const logger = { debug() {}, info() {}, warn() {}, error: (text: string) => assert.fail(text) };
   const discover = () => Promise.resolve({ resources: [], failures: {} });
   const executor = new Executor({ client, view, clock, logger, fenceTerm: 1, discover });
