@@ -17,6 +17,7 @@ export function migrateRecord({ usable, ...record }: Record<string, unknown>): R
     ...record,
     // The sizes are stale if a release that ignored them has expanded the volume since.
     ...(sizes?.diskBytes === record["sizeBytes"] && sizes),
-    ...(record["enforcement"] === "replicated" && { enforcement: "image" }),
+    // A copy of a replicated volume was stored with the enforcement "replicated". It must never be opened as a directory.
+    ...(record["drbdMinor"] !== undefined && { enforcement: "image" }),
   };
 }
