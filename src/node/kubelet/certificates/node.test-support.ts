@@ -46,6 +46,7 @@ export class TestNode implements Disposable {
   }).enable();
   /** False while the test itself generates keys, which it does synchronously. */
   #asyncJobs = false;
+  #signingJobs = 0;
 
   /** The pod mounts the volume `v` with these sources, and does not mount a copy of it. */
   constructor(sources: VolumeProjection[], spec: Partial<Pod["spec"]> = {}) {
@@ -85,11 +86,12 @@ export class TestNode implements Disposable {
     }
   }
 
-  /** Advances the clock. Time stands still while a key is generated or a file is accessed. */
+  /** Advances the clock. Time stands still while a key is generated, a request is signed or a file is accessed. */
   async pass(seconds: number): Promise<void> {
     let busyTurns = 0;
     const isBusy = (): boolean =>
-      this.#keyJobs.size > 0 || process.getActiveResourcesInfo().some((each) => each.includes("Req"));
+      this.#keyJobs.size + this.#signingJobs > 0 ||
+      process.getActiveResourcesInfo().some((each) => each.includes("Req"));
     this.#asyncJobs = true;
     await this.clock.runUntil(
       this.clock.monotonicMs() + seconds * 1000,
@@ -169,7 +171,10 @@ export class TestNode implements Disposable {
         random,
         recorder,
         metrics,
-        requestForKey,
+        requestForKey: (key) => {
+          this.#signingJobs++;
+          return requestForKey(key).finally(() => this.#signingJobs--);
+        },
         nodeName: "n1",
         nodeUid: () => "n1",
         onResponse: () => this.wakeUps++,
