@@ -68,7 +68,8 @@ class Typed(unittest.TestCase):
         seen = watch.Watch()
         for event in seen.stream(self.apps.list_namespaced_deployment, NAMESPACE, timeout_seconds=30):
             status = event["object"].status
-            if status.observed_generation == 3 and status.available_replicas == status.replicas == 1:
+            counts = {status.replicas, status.updated_replicas, status.available_replicas}
+            if status.observed_generation == 3 and counts == {1}:
                 seen.stop()
         pods = self.core.list_namespaced_pod(NAMESPACE, label_selector="app=web", field_selector="status.phase=Running")
         # Pods of earlier templates may still be terminating.
