@@ -18,8 +18,13 @@ export function volumeCases(fixture: DashboardFixture): void {
     await kubectl.ok(["wait", "--for=condition=Established", crd]);
     const primary = await kubectl.ok(["get", "nodes", "-o", "jsonpath={.items[0].metadata.name}"]);
     const { id } = JSON.parse(await kubectl.api.text(datastoreIdPath)) as { id: string };
-    const { status, ...volume } = replicatedVolume("db", { primary, current: [primary], datastoreId: id });
-    await kubectl.api.apply({ apiVersion: "storage.trivet.dev/v1", kind: "ReplicatedVolume", ...volume });
+    const { spec, status } = replicatedVolume("db", { primary, current: [primary], datastoreId: id });
+    await kubectl.api.apply({
+      apiVersion: "storage.trivet.dev/v1",
+      kind: "ReplicatedVolume",
+      metadata: { name: "db" },
+      spec,
+    });
     await kubectl.ok([
       "patch",
       "rv/db",
