@@ -4,7 +4,7 @@
  *   node server.ts SOCKET
  */
 import { once } from "node:events";
-import { rmSync } from "node:fs";
+import { renameSync } from "node:fs";
 import { createServer } from "node:net";
 import type { Socket } from "node:net";
 import { detach, impersonate, isCallerAlive, readCaller } from "./caller.ts";
@@ -21,21 +21,24 @@ let commands = 0;
 /** That of the first caller, whose child this process is. */
 let ownProfile: string | undefined;
 
-rmSync(socketPath, { force: true });
 const server = createServer((socket) => {
   socket.on("error", () => undefined).once("data", (request) => void serve(socket, String(request)));
 });
-await once(server.listen(socketPath), "listening");
+// Two callers may each start a server for the same path, and a killed server leaves its socket behind.
+await once(server.listen(`${socketPath}-${process.pid}`), "listening");
+renameSync(`${socketPath}-${process.pid}`, socketPath);
 detach();
 
 async function serve(socket: Socket, request: string): Promise<void> {
   // Without a length, the response ends with the connection. If the process exits, that is after it has released its locks.
-  const reply = (text: string | number): void => void socket.write(`HTTP/1.0 200 OK\r\n\r\n${text}`);
+  const reply = (text: string | number): void => void socket.write(String(text));
+  reply("HTTP/1.0 200 OK\r\n\r\n");
   const caller = isBusy ? undefined : readCaller(Number(/^GET \/(\d+)/.exec(request)?.[1]));
   if (caller === undefined) reply("busy");
   else if (caller.profile !== (ownProfile ??= caller.profile)) reply("declined");
   else {
     isBusy = true;
+    reply("accepted ");
     socket.unref();
     process.on("exit", reply);
     reply(await runCommand(caller));
