@@ -349,6 +349,15 @@ test("node names keep resolving, CronJobs keep their zone, and users of the old 
   const plan = planFor(objects, { target, timeZone: "Asia/Tokyo" });
   assert.equal(fieldOf(plan, "kube-dns", "data", "hosts"), "192.0.2.2 old\n192.0.2.7 nas\n");
   assert.equal(fieldOf(plan, "nightly", "spec", "timeZone"), "Asia/Tokyo");
+  const zoneIn = (existing: typeof target) =>
+    fieldOf(
+      planFor(objects, { target: existing, timeZone: "Asia/Tokyo", hostTimeZone: "Asia/Tokyo" }),
+      "nightly",
+      "spec",
+      "timeZone",
+    );
+  assert.equal(zoneIn(target), undefined);
+  assert.equal(zoneIn(snapshot(node("new"), make("CronJob b/old", { spec: {} }))), "Asia/Tokyo");
   assert.deepEqual(reported(plan, /contain 6443/), ["agent"]);
   assert.equal(
     fieldOf(planFor(objects, { timeZone: "Asia/Tokyo" }), "nightly", "spec", "timeZone"),

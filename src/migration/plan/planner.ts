@@ -31,6 +31,8 @@ export interface PlanInputs extends VolumeFacts {
   isSameMachine?: boolean | undefined;
   /** The zone of the source's CronJobs, which its API does not reveal. */
   timeZone?: string | undefined;
+  /** The zone of Trivet's host, which becomes the cluster's with its first CronJob. */
+  hostTimeZone?: string | undefined;
   /** The Trivet node for a source node. By default that is the node with the same name, or else the least used one. */
   nodeNames?: Readonly<Record<string, string>> | undefined;
   /** Leaves an object behind if Trivet has another one with its name. */
@@ -76,7 +78,7 @@ function buildDraft(inputs: PlanInputs, kept: readonly KubeObject[]): Draft {
   checkAccess(draft, enforcesRbac);
   markInertKinds(draft);
   translateApis(draft);
-  translateWorkloads(draft, selection, inputs.timeZone);
+  translateWorkloads(draft, selection, inputs);
   translateNodes(draft, inputs.nodeNames ?? {});
   translateVolumes(draft, inputs);
   translateServices(draft);

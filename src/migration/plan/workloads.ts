@@ -28,12 +28,17 @@ const interimConditions = new Map([
   ["Failed", "FailureTarget"],
 ]);
 
-export function translateWorkloads(draft: Draft, selection: Selection, timeZone: string | undefined): void {
+interface Zones {
+  timeZone?: string | undefined;
+  hostTimeZone?: string | undefined;
+}
+
+export function translateWorkloads(draft: Draft, selection: Selection, zones: Zones): void {
   for (const copy of draft.copies("Job.batch")) translateJob(draft, copy);
   for (const copy of draft.copies("Pod")) preparePod({ ...copy, notes: [] });
   // The writer resumes a CronJob after it has restored the time of its last run.
   for (const object of draft.objects("CronJob.batch")) specOf<CronJobSpec>(object).suspend = true;
-  keepTimeZone(draft, timeZone);
+  keepTimeZone(draft, zones);
   keepAutoscaling(draft);
   checkApiPort(draft);
   checkHostPaths(draft);
@@ -56,12 +61,17 @@ export function translateWorkloads(draft: Draft, selection: Selection, timeZone:
 }
 
 /** A cluster that is created on the source's machine gets the same zone. */
-function keepTimeZone(draft: Draft, sourceZone: string | undefined): void {
+function keepTimeZone(draft: Draft, { timeZone: sourceZone, hostTimeZone }: Zones): void {
   if (draft.isSameMachine) return;
-  const zone = valueIn(
+  const stored = valueIn(
     dataOf(draft.target.get("ConfigMap", settingsNamespace, settingsName)),
     clusterSettings.cronJobTimeZone,
   );
+  // Without a stored zone, existing CronJobs run in UTC, and the cluster keeps that.
+  const usesUtc = draft.target
+    .list("CronJob.batch")
+    .some((each) => specOf<CronJobSpec>(each).timeZone === undefined);
+  const zone = stored ?? (usesUtc ? "UTC" : hostTimeZone);
   for (const { object, notes } of draft.copies("CronJob.batch")) {
     const spec = specOf<CronJobSpec>(object);
     if (spec.timeZone !== undefined || spec.schedule?.includes("TZ=")) continue;

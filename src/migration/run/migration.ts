@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import type { Placement } from "#storage/local/plan/calls.ts";
 import { parsePlacement } from "#storage/local/plan/placement.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
+import { hostTimeZone } from "#lib/host/time-zone.ts";
 import { acquireProcessLock, requireFreeProcessLock } from "#lib/host/process-lock.ts";
 import type { ApiClient, Client } from "#kube/client/types.ts";
 import { namespaces } from "#kube/kinds/resources.ts";
@@ -130,6 +131,7 @@ export function planInputsOf({ state }: Migration): Omit<PlanInputs, "source"> {
   return {
     isSameMachine,
     timeZone,
+    hostTimeZone: hostTimeZone(),
     nodeNames: options.node,
     keepExisting: options.keepExisting,
     volumeNodes: Object.fromEntries(volumes.map(({ volume, sourceNode }) => [volume, sourceNode])),
