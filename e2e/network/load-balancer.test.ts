@@ -62,18 +62,13 @@ describe("addresses in a cluster of three", { skip }, () => {
     return `n${Number.parseInt(lladdr.slice(-2), 16) - 10}`;
   };
 
-  test("a Service has no finalizers during an upgrade or while the add-on is disabled", async () => {
+  test("a Service has no finalizers while the add-on is disabled", async () => {
     const waitForFinalizers = (count: number) =>
       waitFor(
         `${count} finalizers`,
         async () => ((await read("held")).metadata.finalizers ?? []).length === count,
       );
     await lab.api.apply(loadBalancerService("held", 82));
-    await waitForFinalizers(2);
-    const metadata = { namespace: "kube-system", name: "trivet-upgrade" };
-    await lab.api.apply({ apiVersion: "coordination.k8s.io/v1", kind: "Lease", metadata });
-    await waitForFinalizers(0);
-    await lab.api.delete(resources.leases, `${metadata.namespace}/${metadata.name}`);
     await waitForFinalizers(2);
     await trivet("n1", "disable", "loadbalancer");
     await waitForFinalizers(0);

@@ -197,7 +197,7 @@ describe("a node with a settings file", { skip }, () => {
 
   test("serves /run and /checkpoint only for POST, and serves log queries", async () => {
     assert.equal((await post("/run/default/writer/main?cmd=echo+it+runs")).stdout, "it runs\n");
-    await assert.rejects(raw("/run/default/writer/main?cmd=true"), /MethodNotAllowed/);
+    await assert.rejects(raw("/run/default/writer/main?cmd=true"), { reason: "MethodNotAllowed" });
     assert.match(
       (await post("/checkpoint/default/writer/main")).stderr,
       /checkpointing of default\/writer\/main failed/,

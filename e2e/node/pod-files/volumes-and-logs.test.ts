@@ -425,12 +425,16 @@ describe("pod volumes and logs", { skip: missingContainers, concurrency: true },
     );
     const browse = (path: string) => node.kubectl.api.text(`/api/v1/nodes/${nodeName}/proxy/logs/${path}`);
     assert.match(await browse(""), /<a href="containers\/">containers\/<\/a>/);
+    assert.match(
+      await node.kubectl.ok(["get", "--raw", `/api/v1/nodes/${nodeName}/proxy/logs/pods`]),
+      /talker/,
+    );
     assert.match(await browse(link), /stdout F a.b\n$/);
     await node.kubectl.api.delete(pods, "talker");
     // The API server deletes a terminated pod without waiting for its node.
     const files = join(node.directory, "agent/pods", created.metadata.uid!);
     await waitFor("the pod's files to be removed", () => !existsSync(files));
-    for (const directory of ["pods", "containers/"])
+    for (const directory of ["pods/", "containers/"])
       await waitFor("the logs to be removed", async () => !(await browse(directory)).includes("talker"));
   });
 });
