@@ -171,7 +171,7 @@ export class TestNode implements Disposable {
         random,
         recorder,
         metrics,
-        requestForKey: (key) => {
+        requestForKey: (key: string) => {
           this.#signingJobs++;
           return requestForKey(key).finally(() => this.#signingJobs--);
         },
