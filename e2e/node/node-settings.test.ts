@@ -208,8 +208,8 @@ describe("a node with a settings file", { skip }, () => {
     assert.equal(await raw("/logs/?query=backup&query=absent"), "all saved\n\nlog not found for absent\n");
     assert.equal(await raw("/logs/?query=/backup.log"), "all saved\n");
     assert.match(await raw("/logs/?query=kubelet"), /node is serving/);
-    await assert.rejects(raw("/logs/?query=backup&sinceTime=today"), /BadRequest/);
-    await assert.rejects(raw("/logs/?query=/absent.log"), /NotAcceptable/);
+    await assert.rejects(raw("/logs/?query=backup&sinceTime=today"), { reason: "BadRequest" });
+    await assert.rejects(raw("/logs/?query=/absent.log"), { reason: "NotAcceptable" });
   });
 
   test("shuts down pods by priority, with hooks and within the grace periods, and restarts them afterwards", async () => {
