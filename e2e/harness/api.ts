@@ -91,13 +91,17 @@ export class Api {
   }
 
   /** Applies the objects one after the other, like `kubectl apply --server-side --force-conflicts`. */
-  apply(...objects: unknown[]): Promise<void> {
+  apply(...objects: unknown[]): Promise<KubeObject[]> {
     return this.withClient(async (client) => {
+      const applied: KubeObject[] = [];
       for (const object of objects as KubeObject[]) {
         const resource = await discover(client, object);
         const options = { fieldManager: "e2e", force: true };
-        await client.patch(resource, ...splitKey(resource, objectKey(object)), "apply", object, options);
+        applied.push(
+          await client.patch(resource, ...splitKey(resource, objectKey(object)), "apply", object, options),
+        );
       }
+      return applied;
     });
   }
 
