@@ -86,16 +86,19 @@ describe("a full disk and a wrong clock", { skip }, () => {
 
   test("a node whose clock is far ahead renews its certificates, and the other nodes accept them", async () => {
     const oldExpiry = await peerCertificateExpiry("n2");
-    await lab.do("clock", "n2", String(aheadDays * 24 * 60 * 60));
-    await lab.do("stop", "n2");
-    await lab.do("start", "n2");
-    await waitFor("n2 to be back", () => areOnline("n1"));
+    await restartWithClock("n2", aheadDays * 24 * 60 * 60);
     assert.ok((await peerCertificateExpiry("n2")) > oldExpiry, "the new certificate expires later");
-    await lab.do("clock", "n2", "0");
-    await lab.do("stop", "n2");
-    await lab.do("start", "n2");
-    await waitFor("n2 to be back with the right time", () => areOnline("n1"));
+    await restartWithClock("n2", 0);
   });
+
+  async function restartWithClock(name: string, aheadSeconds: number): Promise<void> {
+    await lab.do("clock", name, String(aheadSeconds));
+    await lab.do("stop", name);
+    await lab.do("start", name);
+    // The other nodes count a member as online for a few seconds after it has stopped, so only its own view proves a start.
+    await waitFor(`${name} to be ready`, async () => (await lab.status(name)).ready || undefined);
+    await waitFor(`the other voters to see ${name}`, () => areOnline("n1"));
+  }
 
   async function areOnline(from: string): Promise<true | undefined> {
     const { members } = (await lab.status(from)).highAvailability;
