@@ -216,6 +216,25 @@ describe("relays", { skip: address === undefined && needs.address }, () => {
     });
   }
 
+  test("permission to read a node's proxy or a pod's exec opens no session", async () => {
+    const rule = { apiGroups: [""], verbs: ["get"], resources: ["nodes/proxy", "pods/exec"] };
+    await create("/apis/rbac.authorization.k8s.io/v1/clusterroles", "monitor", { rules: [rule] });
+    await create("/apis/rbac.authorization.k8s.io/v1/clusterrolebindings", "monitor", {
+      roleRef: { kind: "ClusterRole", name: "monitor" },
+      subjects: [{ kind: "User", name: "monitor" }],
+    });
+    const monitor = "impersonate-user: monitor";
+    const isAllowed = async () =>
+      (await overHttp1(`GET ${relays["a node"]}/metrics`, [monitor])).status === 200;
+    await until(isAllowed, "the role to apply");
+    requests();
+    for (const path of [`${relays["a node"]}/exec/default/p/c`, `${namespace}/pods/p/exec`]) {
+      const { reply } = await overHttp1(`GET ${path}?command=sh&stdout=1`, [monitor, ...upgrade]);
+      assert.match(reply, /cannot create resource/);
+    }
+    assert.deepEqual(requests(), []);
+  });
+
   test("no redirect of a kubelet or an aggregated server, and no redirect of an upgrade, reaches the client", async () => {
     const pod = `${namespace}/pods/p`;
     const webSocket = ["connection: upgrade", "upgrade: websocket"];

@@ -50,7 +50,8 @@ export async function admitConnection(core: ApiCore, request: ResourceRequest): 
   const kind = resource.kind.subresources?.[info.subresource]?.responseKind?.kind;
   assert(kind !== undefined, "a connect subresource has an options kind");
   // A WebSocket handshake is a GET, but read permission must not grant access to a pod's containers.
-  if (info.subresource !== "proxy" && info.verb !== "create")
+  const isSession = info.subresource !== "proxy" || (info.resource === "nodes" && request.isUpgrade);
+  if (isSession && info.verb !== "create")
     await requirePermission(core.authorizer, { ...attributesOf(request.user, info), verb: "create" });
   const admission = {
     ...admissionContext(request),

@@ -97,7 +97,8 @@ export class AgentAuthorizer {
     connectionGuard.release(request.socket);
     // The API server is in this group, and must be able to serve logs before it can answer reviews.
     if (user.groups.includes("system:masters")) return;
-    const verb = verbs[request.method ?? ""] ?? "";
+    // A WebSocket handshake is a GET, but read permission must not grant access to a pod's containers.
+    const verb = request.headers.upgrade === undefined ? (verbs[request.method ?? ""] ?? "") : "create";
     const { username, ...attributes } = user;
     for (const subresource of candidates) {
       const { allowed } = await this.#review("SubjectAccessReview", {

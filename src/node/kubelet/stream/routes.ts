@@ -155,7 +155,6 @@ function containerRoutes(context: AgentContext, sources: Sources): KubeletRoute[
   const session = (path: string): KubeletRoute => ({
     ...common,
     path,
-    // A WebSocket starts with GET, so the verb "get" on nodes/proxy opens a session, as in upstream.
     methods: ["GET", "POST"],
     access: proxy,
     upgrade: async (url, client) =>
