@@ -11,6 +11,7 @@ export interface NodePaths {
   agent: string;
   /** Space for a start on a full disk. It is inside `agent`, which the `reset` of every release removes. */
   diskReserve: string;
+  dnsSettings: string;
   podLogs: string;
   containerd: string;
   containerdSocket: string;
@@ -36,6 +37,7 @@ export function nodePaths(dataDir: string): NodePaths {
     previousRelease: join(dataDir, "releases", "previous"),
     agent: join(dataDir, "agent"),
     diskReserve: join(dataDir, "agent", "disk-reserve"),
+    dnsSettings: join(dataDir, "agent", "dns-settings.json"),
     podLogs: join(dataDir, "pod-logs"),
     containerd: join(dataDir, "containerd"),
     // A socket's path is limited to 107 bytes.

@@ -137,7 +137,10 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   // Running pods need DNS, so it starts before containerd and the kubelet.
   const frontend = options.dnsFrontend ?? startDnsFrontend(options);
   const { dnsServiceIP } = frontend.options;
-  const dns = lifecycle.add("DNS", startClusterDns(frontend, { ...options, client, dnsServiceIP, metrics }));
+  const dns = lifecycle.add(
+    "DNS",
+    startClusterDns(frontend, { ...options, client, dnsServiceIP, metrics, paths }),
+  );
   requireMountPoints();
   await mountFixedPaths(paths.dataDir);
   const cniOptions = { paths, layout: readHostLayout(paths.dataDir), isExternal: settings.cni === "none" };
@@ -353,8 +356,9 @@ function startClusterDns(
     dnsServiceIP,
     metrics,
     machines: reachability,
+    paths,
     logger,
-  }: Omit<ComponentContext, "paths" | "cni" | "containerd">,
+  }: Omit<ComponentContext, "cni" | "containerd">,
 ): NodeDns {
   return startNodeDns(frontend, {
     client,
@@ -364,6 +368,7 @@ function startClusterDns(
     clusterDomain: identity.settings.clusterDomain,
     dnsServiceIP,
     upstreams: hostNameServers,
+    settingsFile: paths.dnsSettings,
     hostAddress: process.env["TRIVET_LAB_MACHINE_ADDRESS"] ?? identity.address,
     hostSearches: async () => (await readHostDns()).searches,
     avoids: (ip) => reachability.avoidance.covers(ip),

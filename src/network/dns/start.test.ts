@@ -1,14 +1,18 @@
 /** Tests the DNS server as a node starts it, with an API server and fake nameservers on loopback. */
 import assert from "node:assert/strict";
 import { Resolver } from "node:dns/promises";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { decode, encode } from "dns-packet";
 
 import { freePort } from "#lib/testing/free-port.test-support.ts";
 import { Metrics } from "#lib/base/metrics.ts";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
+import { events } from "#kube/kinds/resources.ts";
 import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { listen } from "./listener.ts";
@@ -130,8 +134,43 @@ test("names are forwarded after all if the settings cannot be read", async (t) =
   assert.equal(await addressOf("www.example"), "192.0.2.1");
 });
 
+const privateZones = {
+  "kube-dns": (server: string) => [
+    { stubDomains: JSON.stringify({ example: [server] }) },
+    { stubDomains: "{" },
+  ],
+  "coredns-custom": (server: string) => [
+    { "a.server": `example {\n forward . ${server}\n}` },
+    { "a.server": "example {" },
+  ],
+};
+for (const [name, versionsFor] of Object.entries(privateZones))
+  test(`the private zones of ${name} apply after a restart without the API, until it is deleted`, async (t) => {
+    const file = join(temporaryDirectory(t), "dns.json");
+    const first = await start(t, {}, file);
+    for (const data of versionsFor(await startNameServer(t, { "www.example": "192.0.2.3" }))) {
+      first.configure(data, name);
+      await until(async () => (await first.addressOf("www.example")) === "192.0.2.3", "the private zone");
+    }
+    await until(async () => (await first.client.list(events)).items.length > 0, "the report of the typo");
+
+    const offline = await start(t, { [name]: Promise.resolve("forbidden") }, file);
+    offline.host.aheadMs = 10_000;
+    assert.equal(await offline.firstAnswer("www.example"), "192.0.2.3");
+
+    assert.equal(await (await start(t, {}, file)).firstAnswer("www.example"), "192.0.2.1");
+  });
+
+test("no name is forwarded without the API if the saved settings are corrupt", async (t) => {
+  const file = join(temporaryDirectory(t), "dns.json");
+  writeFileSync(file, "{");
+  const { addressOf, host } = await start(t, { "kube-dns": Promise.resolve("forbidden") }, file);
+  host.aheadMs = 10_000;
+  assert.equal(await addressOf("www.example"), "ESERVFAIL");
+});
+
 /** Requests for a ConfigMap in `gates` wait for its promise, and fail if that has a value. */
-async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {}) {
+async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {}, settingsFile?: string) {
   const api = new TestApi();
   const transport: typeof api.handler = async (request) => {
     const name = new URLSearchParams(request.query).get("fieldSelector")?.split("=")[1] ?? "";
@@ -148,13 +187,15 @@ async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {
   });
   const host = { upstreams: [upstream], aheadMs: 0 };
   const [port, metrics] = [await freePort(), new Metrics()];
+  const client = createClient({ transport, userAgent: "test" });
   const server = startDns({
-    client: createClient({ transport, userAgent: "test" }),
+    client,
     nodeName: "n1",
     clusterDomain: "cluster.local",
     dnsServiceIP: "10.43.0.10",
     upstreams: async () => host.upstreams,
     hostSearches: () => Promise.resolve(["lan"]),
+    settingsFile,
     avoids: () => false,
     clock: { ...systemClock, monotonicMs: () => systemClock.monotonicMs() + host.aheadMs },
     logger: silentLogger,
@@ -169,7 +210,9 @@ async function start(t: TestContext, gates: Record<string, Promise<unknown>> = {
     dns.resolve4(name).then(String, ({ code }: NodeJS.ErrnoException) => code);
   await until(async () => (await addressOf("web.blog.svc.cluster.local")) === "10.43.0.7", "the zone");
   const configure = (data: object, name = "kube-dns") => put("configmaps", "kube-system", name, { data });
-  return { dns, metrics, addressOf, configure, host };
+  const firstAnswer = (name: string) =>
+    until(() => addressOf(name).then((answer) => answer !== "ESERVFAIL" && answer), "an answer");
+  return { client, dns, metrics, addressOf, firstAnswer, configure, host };
 }
 
 /** Starts a fake nameserver and returns its HOST:PORT. */

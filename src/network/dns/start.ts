@@ -34,6 +34,8 @@ export interface DnsOptions {
   hostAddress?: string;
   /** The nameservers for names outside the cluster. */
   upstreams: Upstreams;
+  /** Where the last valid settings are kept for a start without the API. */
+  settingsFile?: string | undefined;
   /** The search domains of the host. */
   hostSearches?: () => Promise<readonly string[]>;
   /** Returns true if the address is on an unreachable node. */
