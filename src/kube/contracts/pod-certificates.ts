@@ -11,6 +11,9 @@ export const podSignerName = "trivet.dev/pod";
 /** The ClusterTrustBundle of the signer. Its first certificate is the CA that currently signs. */
 export const podBundleName = "trivet.dev:pod:ca";
 
+/** A node generates a key for each `podCertificate` source that a pod mounts, and an RSA key costs seconds of CPU. */
+export const maxCertificatesPerPod = 16;
+
 /** Keeps a certificate small enough for the API and for a TLS handshake. */
 const maxServices = 50;
 const maxNameLength = 253;

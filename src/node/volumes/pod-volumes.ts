@@ -24,6 +24,12 @@ export function usedVolumesOf(pod: Pod): Volume[] {
   return (pod.spec.volumes ?? []).filter(({ name }) => names.has(name));
 }
 
+/** Returns the number of `podCertificate` sources in the volumes that containers use. */
+export function certificateCountOf(pod: Pod): number {
+  const sources = usedVolumesOf(pod).flatMap(({ projected }) => projected?.sources ?? []);
+  return sources.filter(({ podCertificate }) => podCertificate !== undefined).length;
+}
+
 export function pluginVolumesOf(pod: Pod): Volume[] {
   return usedVolumesOf(pod).filter(needsPlugin);
 }

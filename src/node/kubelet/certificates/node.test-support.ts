@@ -34,6 +34,8 @@ export class TestNode implements Disposable {
   token = "first";
   /** How often the pod's worker would have been woken by a signer's response. */
   wakeUps = 0;
+  /** The most keys that were being generated at the same time. */
+  mostKeyJobs = 0;
   volumes!: VolumeManager;
   #references!: ReferenceCache;
   readonly #directory = mkdtempDisposableSync(join(tmpdir(), "trivet-certificates-"));
@@ -41,6 +43,7 @@ export class TestNode implements Disposable {
   readonly #hook = createHook({
     init: (id, type) => {
       if (type === "KEYPAIRGENREQUEST" && this.#asyncJobs) this.#keyJobs.add(id);
+      this.mostKeyJobs = Math.max(this.mostKeyJobs, this.#keyJobs.size);
     },
     after: (id) => void this.#keyJobs.delete(id),
   }).enable();

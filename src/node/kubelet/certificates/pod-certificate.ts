@@ -11,6 +11,7 @@ import { podCertificateRequests, serviceAccounts } from "#kube/kinds/resources.t
 import type { PodCertificateRequest } from "#kube/kinds/resources.ts";
 import type { PodCertificateProjection } from "#kube/kinds/types/core-v1.d.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
+import type { Semaphore } from "#lib/async/semaphore.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import { certificatesOf } from "../plan/certificate-files.ts";
@@ -69,6 +70,8 @@ export class PodCertificate {
   readonly source: PodCertificateProjection;
   readonly #options: PodCertificateOptions;
   readonly #requests: Informer<PodCertificateRequest>;
+  /** Shared by the certificates of one pod. */
+  readonly #keyTurn: Semaphore;
   readonly #loop: Reconciler;
   readonly #settled = Promise.withResolvers<void>();
   readonly #abort = new AbortController();
@@ -87,11 +90,13 @@ export class PodCertificate {
     requests: Informer<PodCertificateRequest>,
     pod: Pod,
     source: PodCertificateProjection,
+    keyTurn: Semaphore,
   ) {
     this.pod = pod;
     this.source = source;
     this.#options = options;
     this.#requests = requests;
+    this.#keyTurn = keyTurn;
     const onFailure = (error: unknown, isRepeat: boolean): void =>
       options.logger[isRepeat ? "debug" : "warn"]("failed to request a pod certificate; will retry", {
         pod: `${pod.metadata.namespace}/${pod.metadata.name}`,
@@ -177,10 +182,8 @@ export class PodCertificate {
       namespace,
       this.pod.spec.serviceAccountName || "default",
     );
-    const { privateKey, stub } = (this.#nextKey ??= await createKeyRequest(
-      keyType,
-      requestForKey,
-      this.#abort.signal,
+    const { privateKey, stub } = (this.#nextKey ??= await this.#keyTurn.use(() =>
+      createKeyRequest(keyType, requestForKey, this.#abort.signal),
     ));
     if (this.#loop.isClosed) return;
     const { metadata } = await client.create<PodCertificateRequest>(podCertificateRequests, {

@@ -62,6 +62,24 @@ test("a queued RSA key is not generated after its pod was removed", async () => 
   await Promise.all([first, assert.rejects(queued, { name: "AbortError" })]);
 });
 
+test("a pod gets no key if it mounts more than 16 certificates", async () => {
+  const sources = (length: number) =>
+    Array.from({ length }, (_, index) => ({ podCertificate: { ...signer, keyPath: `key-${index}` } }));
+  {
+    using node = new TestNode(sources(16));
+    assert.deepEqual([await node.sync(), (await node.pending()).length], [notIssued, 16]);
+  }
+  using node = new TestNode(sources(17));
+  assert.deepEqual(await node.sync(), ["a pod can mount at most 16 podCertificate sources"]);
+  assert.deepEqual(await node.pending(), []);
+});
+
+test("a pod's keys are generated one at a time, so that other pods get their turns", async () => {
+  using node = new TestNode(["a", "b", "c"].map((keyPath) => ({ podCertificate: { ...signer, keyPath } })));
+  await node.sync();
+  assert.deepEqual([(await node.pending()).length, node.mostKeyJobs], [3, 1]);
+});
+
 test("each mounted source has its own request, and no file is written until all are issued", async () => {
   const userAnnotations = { "pki.test/role": "a" };
   const second = {

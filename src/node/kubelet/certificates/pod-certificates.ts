@@ -4,12 +4,13 @@
  */
 import { createInformer } from "#kube/client/informer.ts";
 import type { Informer } from "#kube/client/types.ts";
-import { podSignerName } from "#kube/contracts/pod-certificates.ts";
+import { maxCertificatesPerPod, podSignerName } from "#kube/contracts/pod-certificates.ts";
 import { podCertificateRequests } from "#kube/kinds/resources.ts";
 import type { PodCertificateRequest } from "#kube/kinds/resources.ts";
+import { Semaphore } from "#lib/async/semaphore.ts";
 import { resolvesWithin, waitUntil } from "#lib/async/wait.ts";
 import type { Metrics } from "#lib/base/metrics.ts";
-import { usedVolumesOf } from "#node/volumes/pod-volumes.ts";
+import { certificateCountOf, usedVolumesOf } from "#node/volumes/pod-volumes.ts";
 import type { Pod } from "../types.ts";
 import { EarlyRenewal } from "./early-renewal.ts";
 import type { EarlyRenewalOptions } from "./early-renewal.ts";
@@ -27,6 +28,8 @@ export class PodCertificates {
   readonly #options: PodCertificatesOptions;
   /** By pod UID, and then by VOLUME/INDEX. Identical sources do not share a key. */
   readonly #byPod = new Map<string, Map<string, PodCertificate>>();
+  /** By pod UID. A pod has one key in the node's queue at a time, so pods take turns. */
+  readonly #keyTurns = new Map<string, Semaphore>();
   #requests: Informer<PodCertificateRequest> | undefined;
   /** Exists while a pod uses the built-in signer. */
   #earlyRenewal: EarlyRenewal | undefined;
@@ -47,11 +50,13 @@ export class PodCertificates {
     );
   }
 
-  /** Requests the certificates of the volumes that the pod mounts, unless that has been done. */
+  /** Requests the certificates of the volumes that the pod mounts, unless that has been done or they are too many. */
   async use(pod: Pod): Promise<void> {
     const certificates = this.#byPod.getOrInsert(pod.metadata.uid, new Map());
+    const keyTurn = this.#keyTurns.getOrInsert(pod.metadata.uid, new Semaphore(1));
     const responses: Promise<void>[] = [];
-    for (const { name, projected } of usedVolumesOf(pod))
+    const volumes = certificateCountOf(pod) > maxCertificatesPerPod ? [] : usedVolumesOf(pod);
+    for (const { name, projected } of volumes)
       for (const [index, { podCertificate: source }] of (projected?.sources ?? []).entries()) {
         if (source === undefined || certificates.has(`${name}/${index}`)) continue;
         const certificate = new PodCertificate(
@@ -59,6 +64,7 @@ export class PodCertificates {
           (this.#requests ??= this.#watch()),
           pod,
           source,
+          keyTurn,
         );
         certificates.set(`${name}/${index}`, certificate);
         responses.push(certificate.whenSettled());
@@ -94,6 +100,7 @@ export class PodCertificates {
       this.#earlyRenewal?.forget(each);
     }
     this.#byPod.delete(podUid);
+    this.#keyTurns.delete(podUid);
     if (this.#earlyRenewal?.isEmpty) {
       this.#earlyRenewal.close();
       this.#earlyRenewal = undefined;

@@ -7,7 +7,7 @@ import { chmod, mkdir, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { PodVolume, ReleaseScope } from "#node/volumes/node-volumes.ts";
 import type { PluginVolumes } from "#node/volumes/on-demand.ts";
-import { needsPlugin, usedVolumesOf } from "#node/volumes/pod-volumes.ts";
+import { certificateCountOf, needsPlugin, usedVolumesOf } from "#node/volumes/pod-volumes.ts";
 import type { PodCertificates, PodCertificatesOptions } from "../certificates/pod-certificates.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
@@ -232,8 +232,7 @@ export class VolumeManager {
   }
 
   async #requestCertificates(pod: Pod): Promise<void> {
-    if (!usedVolumesOf(pod).some(({ projected }) => projected?.sources?.some((each) => each.podCertificate)))
-      return;
+    if (certificateCountOf(pod) === 0) return;
     const { PodCertificates } = await import("../certificates/pod-certificates.ts");
     if (!this.#isClosed)
       await (this.#certificates ??= new PodCertificates(this.#options.certificates)).use(pod);
@@ -303,9 +302,8 @@ export class VolumeManager {
     const issued = new Map<TokenSource, string>();
     for (const { serviceAccountToken: source } of volume.projected?.sources ?? [])
       if (source) issued.set(source, await tokens.get(pod, source));
-    const target = { uid: pod.metadata.uid, volume, directory };
     const { files: certificates, failure } = await readCertificateSources(
-      target,
+      { pod, volume, directory },
       references,
       this.#certificates,
     );
