@@ -107,7 +107,11 @@ describe("scheduled backups", { skip }, () => {
     const storage = openStorage({ ...minio.bucket, prefix: "shop/" }, "");
     const foreign = "scheduled-20200101T000000Z-00000000";
     await storage.write(`${foreign}.backup`, (write) => write(Buffer.from("another cluster's")));
-    await trivet("n2", "backups", "schedule", "2s", "--keep", "1", "--to", "s3://backups/shop", ...s3Flags());
+    const toBucket = ["--to", "s3://backups/shop", ...s3Flags()];
+    for (const command of [["now"], ["schedule", "2s"]])
+      assert.match((await lab.exec("n2", "backups", ...command, ...toBucket)).stderr, /keys.*--unencrypted/);
+    assert.equal((await listBackups(storage)).length, 1);
+    await trivet("n2", "backups", "schedule", "2s", "--keep", "1", "--unencrypted", ...toBucket);
     await waitFor("three voters", async () => (await lab.status("n1")).highAvailability.enabled);
     const leader = await lab.leader();
     survivor = leader === "n2" ? "n3" : "n2";

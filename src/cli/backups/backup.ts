@@ -1,11 +1,13 @@
 /** `trivet backup`: writes a backup to a file or to standard output, or verifies one. */
 import { once } from "node:events";
 import { existsSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import { StatusError } from "#lib/base/errors.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";
 import type { BackupSummary } from "#cluster/recovery/backup.ts";
 import type { PassphraseFlags } from "#ops/backup/backup-file.ts";
 import { fileInput, saveBackup, verifyBackupInput } from "#ops/backup/backup-file.ts";
+import { refuseExposure } from "#ops/backup/exposure.ts";
 import { readPassphrase } from "#ops/backup/settings.ts";
 import { unencryptedNote } from "#ops/backup/status-lines.ts";
 import type { CommandContext } from "../shared/context.ts";
@@ -13,7 +15,13 @@ import type { CommandContext } from "../shared/context.ts";
 export async function backupCommand(
   context: CommandContext,
   file: string,
-  flags: PassphraseFlags & { dataDir: string; force?: boolean; allowStale?: boolean; verify?: boolean },
+  flags: PassphraseFlags & {
+    dataDir: string;
+    force?: boolean;
+    allowStale?: boolean;
+    verify?: boolean;
+    unencrypted?: boolean;
+  },
 ): Promise<void> {
   if (flags.verify === true) {
     context.print(describeBackup(await verifyBackupInput(fileInput(file, flags))).join("\n"));
@@ -24,6 +32,12 @@ export async function backupCommand(
       `${file} already exists: choose another name, or replace it with "trivet backup ${file} --force"`,
     );
   const passphrase = readPassphrase(flags.passphraseFile);
+  if (file !== "-")
+    refuseExposure(
+      { ...flags, passphrase, destination: { type: "directory", path: dirname(resolve(file)) } },
+      flags.dataDir,
+      "encrypt it with --passphrase-file FILE, or accept the risk with --unencrypted",
+    );
   const target = file === "-" ? writeToStdout : file;
   let summary: BackupSummary | undefined;
   await context.progress.step(`backup to ${file === "-" ? "standard output" : file}`, async (report) => {

@@ -7,6 +7,7 @@ import { dataDir, formatOption, nodeFlags } from "../shared/flags.ts";
 
 const passphraseFlag = "--passphrase-file <file>";
 const passphraseHelp = "file with the passphrase of an encrypted backup";
+const unencryptedHelp = "allow a destination outside this machine without a passphrase";
 const volumePassphraseHelp = "file with the backup's passphrase (default: the schedule's passphrase)";
 
 export function addBackupCommands(program: Command, context: CommandContext): void {
@@ -18,6 +19,7 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
     .option("--force", "overwrite an existing file")
     .option("--allow-stale", "back up this node's data without quorum; recent writes may be missing")
     .option(passphraseFlag, "encrypt the backup with the passphrase in this file")
+    .option("--unencrypted", unencryptedHelp)
     .option("--verify", "verify an existing backup instead of creating one")
     .addHelpText("after", '\nFor schedules, S3 and named backups, see "trivet backups --help".')
     .action(async (file, flags) => (await import("./backup.ts")).backupCommand(context, file, flags));
@@ -36,12 +38,14 @@ export function addBackupCommands(program: Command, context: CommandContext): vo
       "how many backups to keep: a number, or counts such as last=4,daily=7,weekly=4,monthly=6",
     )
     .option(passphraseFlag, 'encrypt backups with the passphrase in this file, or "off"')
+    .option("--unencrypted", unencryptedHelp)
     .option("--volumes", "include volume data; needs a passphrase")
     .option("--no-volumes", "stop including volume data")
     .action(async (schedule, flags) =>
       (await import("./schedule.ts")).scheduleCommand(context, { ...flags, schedule }),
     );
   dataDir(command("now [label]", "take a backup, which is kept until you delete it", "to"))
+    .option("--unencrypted", unencryptedHelp)
     .option("--volumes", "include volume data (default: as the schedule does)")
     .option("--no-volumes", "omit volume data")
     .action(async (label, flags) =>

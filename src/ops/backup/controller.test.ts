@@ -193,6 +193,13 @@ for (const [secret, replaced] of Object.entries({
     assert.deepEqual(n2.status()?.problems, []);
   });
 
+test("a key rotation keeps the permission to upload without a passphrase", async (t) => {
+  const { start, rotate, jobs } = await setUp(t);
+  await start("n1", true).setPolicy({ ...toBucket, unencrypted: true });
+  await rotate(false);
+  assert.partialDeepStrictEqual(jobs.at(-1), { generation: 2, unencrypted: true });
+});
+
 test("a policy that a retired key sealed cannot redirect backups", async (t) => {
   const { start, rotate, client, destinations } = await setUp(t);
   const n1 = start("n1", true);

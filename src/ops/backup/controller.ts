@@ -203,7 +203,7 @@ export class BackupController {
     if (this.#isClosed) throw new Error("the node is stopping");
     const { node, dataDir, clock, logger } = this.#options;
     const policy = effectivePolicy(this.#policy);
-    const { destination, passphrase, sinceMs, isHeld } = policy;
+    const { destination, passphrase, unencrypted, sinceMs, isHeld } = policy;
     const { settled, newest } = this.#options.trust();
     const previous = this.#outcomes().find((each) => each.node === node);
     const base = {
@@ -226,6 +226,8 @@ export class BackupController {
         dataDir,
         destination,
         passphrase,
+        unencrypted,
+        localFallback: { keepsBeforeMs: sinceMs, omitsDataKeys: this.#options.hasExternalKey },
         volumes,
         generation: generationOf(settled),
         // A hold must not expire the local backups of an earlier policy or hold.

@@ -1,6 +1,7 @@
 /** Opens a backup destination (a directory or an S3 bucket), lists its backups, and checks that it is usable. */
 import { randomUUID } from "node:crypto";
-import { statfsSync } from "node:fs";
+import { existsSync, statfsSync } from "node:fs";
+import { dirname } from "node:path";
 import { DirectoryStorage } from "./directory-storage.ts";
 import type { BackupName } from "./names.ts";
 import { parseFileName } from "./names.ts";
@@ -13,8 +14,23 @@ export interface StoredBackup extends BackupName {
   sizeBytes: number;
 }
 
-/** The statfs types of NFS, SMB (two), Ceph, 9P, and FUSE, which sshfs, rclone and virtiofs use. */
-const networkFileSystems = [0x6969, 0xff534d42, 0xfe534d42, 0xc36400, 0x1021997, 0x65735546];
+/** The statfs types of file systems whose data is on other machines. sshfs, rclone, GlusterFS and virtiofs use FUSE. */
+const networkFileSystems = Object.values({
+  nfs: 0x6969,
+  smb: 0x517b,
+  cifs: 0xff534d42,
+  smb2: 0xfe534d42,
+  ceph: 0xc36400,
+  v9fs: 0x1021997,
+  fuse: 0x65735546,
+  openAfs: 0x5346414f,
+  kernelAfs: 0x6b414653,
+  lustre: 0xbd00bd0,
+  gpfs: 0x47504653,
+  gfs2: 0x1161970,
+  ocfs2: 0x7461636f,
+  vboxsf: 0x786f4256,
+});
 
 /** `signal` aborts reads and writes in progress. */
 export function openStorage(
@@ -27,10 +43,12 @@ export function openStorage(
     : new DirectoryStorage(destinationLocation(destination, dataDir), dataDir, signal);
 }
 
-/** Returns whether the destination outlasts this machine. A directory must exist. */
+/** Returns whether the destination is outside this machine. A directory need not exist yet. */
 export function isRemote(destination: Destination, dataDir: string): boolean {
   if (destination.type === "s3") return true;
-  return networkFileSystems.includes(statfsSync(destinationLocation(destination, dataDir)).type);
+  let path = destinationLocation(destination, dataDir);
+  while (!existsSync(path) && path !== dirname(path)) path = dirname(path);
+  return networkFileSystems.includes(statfsSync(path).type);
 }
 
 /** Returns the backups of all clusters, oldest first. */

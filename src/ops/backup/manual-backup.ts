@@ -7,6 +7,7 @@ import type { OperationContext } from "#lib/async/progress.ts";
 import { formatMebibytes } from "#lib/async/progress.ts";
 import { queryManagement } from "#ops/admin-client/management-client.ts";
 import { routeName } from "./addresses.ts";
+import { exposesKeys, refuseExposure } from "./exposure.ts";
 import { forkBackupJob } from "./fork-job.ts";
 import { describeHold, effectivePolicy } from "./hold.ts";
 import { checkLabel } from "./names.ts";
@@ -42,7 +43,11 @@ export async function takeManualBackup(
   const volumes = settings.volumes ?? policy.volumes;
   if (volumes) requirePassphrase(policy);
   const destination = resolveDestination({ ...settings, to: resolveLocationArg(settings.to) }, configured);
-  const isConfigured = isDeepStrictEqual(destination, configured);
+  // The node applies only the policy's own permission, so a permission for this backup needs a separate job.
+  const isConfigured =
+    isDeepStrictEqual(destination, configured) && !(settings.unencrypted && exposesKeys(policy, dataDir));
+  const unencrypted = settings.unencrypted ?? (isConfigured && policy.unencrypted);
+  refuseExposure({ destination, passphrase, unencrypted }, dataDir);
   let result!: ManualBackup;
   await context.progress.step(`backup to ${destinationLocation(destination, dataDir)}`, async (report) => {
     result = isConfigured
@@ -53,6 +58,7 @@ export async function takeManualBackup(
             dataDir,
             destination,
             passphrase,
+            unencrypted,
             volumes,
             cluster: await fetchClusterTag(dataDir),
             timeMs: Date.now(),

@@ -7,6 +7,7 @@ import { readSetting, writeSetting } from "#kube/client/cluster-settings.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { routeName } from "./addresses.ts";
 import { probeDestination } from "./destination.ts";
+import { refuseExposure } from "./exposure.ts";
 import type { PolicyResponse } from "./route.ts";
 import type { BackupSettings } from "./settings.ts";
 import { policyChanges, resolvePolicy } from "./settings.ts";
@@ -25,10 +26,18 @@ export interface BackupPlan {
   apply(): Promise<void>;
 }
 
-export async function planBackups(dataDir: string, settings: BackupSettings): Promise<BackupPlan> {
+/** `remedy` tells how to give a passphrase or do without one, in the terms of the calling command. */
+export async function planBackups(
+  dataDir: string,
+  settings: BackupSettings,
+  remedy?: string,
+): Promise<BackupPlan> {
   const current = (await readPolicy(dataDir)).policy;
   const desired = resolvePolicy(settings, current);
   const changes = policyChanges(current, desired, dataDir);
+  const usesDestination =
+    desired.schedule !== "off" || !isDeepStrictEqual(desired.destination, current.destination);
+  if (changes.length > 0 && usesDestination) refuseExposure(desired, dataDir, remedy);
   const { dailyBackups } = clusterSettings;
   const endsDaily =
     settings.schedule?.trim() === "off" &&
@@ -39,8 +48,7 @@ export async function planBackups(dataDir: string, settings: BackupSettings): Pr
     async apply() {
       if (endsDaily) await withAdminClient(dataDir, (client) => writeSetting(client, dailyBackups, false));
       if (changes.length === 0) return;
-      if (desired.schedule !== "off" || !isDeepStrictEqual(desired.destination, current.destination))
-        await probeDestination(desired.destination, dataDir);
+      if (usesDestination) await probeDestination(desired.destination, dataDir);
       await callManagement(dataDir, "PUT", routeName, desired);
     },
   };

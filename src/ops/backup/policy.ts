@@ -37,6 +37,8 @@ export const policySchema = v.object({
   keep: retentionSchema,
   /** If set, each backup file is encrypted with it. */
   passphrase: v.optional(v.string()),
+  /** The administrator allows backups without a passphrase at this destination, although it is outside the machine. */
+  unencrypted: v.optional(v.boolean()),
   /** Whether backups include volume data. Unset if they never did, in which case retention has no data to remove. */
   volumes: v.optional(v.boolean()),
 });

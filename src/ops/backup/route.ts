@@ -58,7 +58,7 @@ function validateRequest(request: TakeRequest): TakeRequest {
 }
 
 /** Validates only the fields that the node relies on. Invalid bucket settings fail in the backup process. */
-function validatePolicy({ schedule, destination, keep, passphrase, volumes }: Policy): Policy {
+function validatePolicy({ schedule, destination, keep, passphrase, unencrypted, volumes }: Policy): Policy {
   if (volumes) requirePassphrase({ passphrase });
   parseSchedule(schedule);
   if (destination.type === "directory" && destination.path?.startsWith("/") === false)
@@ -67,7 +67,7 @@ function validatePolicy({ schedule, destination, keep, passphrase, volumes }: Po
     schedule,
     destination,
     keep: parseRetention(formatRetention(keep)),
-    ...(passphrase && { passphrase }),
+    ...(passphrase ? { passphrase } : unencrypted && { unencrypted }),
     ...(volumes !== undefined && { volumes }),
   };
 }

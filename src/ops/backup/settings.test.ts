@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { defaultPolicy } from "./policy.ts";
 import { parseCredentials } from "./s3/credentials.ts";
+import type { BackupSettings } from "./settings.ts";
 import { policyChanges, resolvePolicy } from "./settings.ts";
 
 const environment = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "hu/sh+=" };
@@ -60,4 +61,14 @@ test("empty AWS variables count as unset", () => {
   assert.deepEqual(resolvePolicy({ to: settings.to }, policy, empty), policy);
   const { destination } = resolvePolicy({ to: "s3://b", s3Endpoint: "s3.test" }, defaultPolicy, empty);
   assert.partialDeepStrictEqual(destination, { region: "us-east-1" });
+});
+
+test("the permission to upload without a passphrase ends with the location, or with a passphrase", () => {
+  const allowed = resolvePolicy({ unencrypted: true }, policy, environment);
+  const after = (change: BackupSettings, current = allowed) =>
+    resolvePolicy(change, current, { ...environment, AWS_SECRET_ACCESS_KEY: "new" }).unencrypted;
+  assert.deepEqual([after({ keep: 3 }), after(settings)], [true, true]);
+  for (const change of [{ to: "s3://other" }, { ...settings, s3Endpoint: "s3.test" }, { unencrypted: false }])
+    assert.equal(after(change), undefined);
+  assert.equal(after({}, { ...allowed, passphrase: "a long passphrase" }), undefined);
 });

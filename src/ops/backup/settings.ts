@@ -18,6 +18,8 @@ export interface BackupSettings extends BucketSettings {
   keep?: string | number | undefined;
   /** A file path, or "off" to disable encryption. */
   passphraseFile?: string | undefined;
+  /** If it is omitted, an earlier choice lasts until the location changes or a passphrase is set. */
+  unencrypted?: boolean | undefined;
   volumes?: boolean | undefined;
 }
 
@@ -31,13 +33,20 @@ export function resolvePolicy(settings: BackupSettings, current: Policy, environ
   const passphrase = file === "off" ? undefined : (readPassphrase(file) ?? current.passphrase);
   const volumes = settings.volumes ?? current.volumes;
   if (volumes) requirePassphrase({ passphrase });
+  const destination = resolveDestination(settings, current.destination, environment);
+  const unencrypted =
+    settings.unencrypted ?? (placeOf(destination) === placeOf(current.destination) && current.unencrypted);
   return {
     schedule,
     keep: settings.keep === undefined ? current.keep : parseRetention(String(settings.keep)),
-    destination: resolveDestination(settings, current.destination, environment),
-    ...(passphrase === undefined ? {} : { passphrase }),
+    destination,
+    ...(passphrase === undefined ? unencrypted && { unencrypted } : { passphrase }),
     ...(volumes === undefined ? {} : { volumes }),
   };
+}
+
+function placeOf(destination: Destination): string {
+  return `${destination.type === "s3" ? destination.endpoint : ""} ${destinationLocation(destination, "")}`;
 }
 
 /** Returns undefined if no file is given. Throws if the file is unreadable or the passphrase is too short. */
@@ -68,10 +77,17 @@ export function resolveDestination(
 
 /** Returns one line for each difference. The lines contain no credentials. */
 export function policyChanges(before: Policy, after: Policy, dataDir: string): string[] {
-  const summarize = ({ schedule, keep, destination, volumes }: Policy): Record<string, string> => ({
+  const summarize = ({
+    schedule,
+    keep,
+    destination,
+    volumes,
+    unencrypted,
+  }: Policy): Record<string, string> => ({
     schedule,
     destination: destinationLocation(destination, dataDir),
     retention: formatRetention(keep),
+    "upload without a passphrase": unencrypted ? "allowed" : "refused",
     "volume data": volumes ? "on" : "off",
   });
   const old = summarize(before);

@@ -7,6 +7,7 @@ import { copyBackup } from "#cluster/recovery/backup.ts";
 import { writeEncrypted } from "#apiserver/encryption/passphrase.ts";
 import type { StoredBackup } from "./destination.ts";
 import { isRemote, listBackups, openStorage } from "./destination.ts";
+import { exposesKeys, exposureRemedy, refuseExposure } from "./exposure.ts";
 import { backupFileName, nameBackup, seriesOf } from "./names.ts";
 import { fetchClusterTag, withBackup } from "./node-backup.ts";
 import type { Destination } from "./policy.ts";
@@ -40,6 +41,9 @@ export interface BackupJob extends BackupSpec, BackupRequest {
   dataDir: string;
   destination: Destination;
   passphrase?: string | undefined;
+  unencrypted?: boolean | undefined;
+  /** If the destination would expose the keys, the backup goes to the data directory with these options, or else fails. */
+  localFallback?: Pick<BackupJob, "keepsBeforeMs" | "omitsDataKeys">;
   /** Only for a directory. See `requireHeadroom`. */
   avoidsDiskPressure?: boolean;
 }
@@ -70,7 +74,13 @@ export async function takeLocalBackup(
 }
 
 export async function takeBackup(job: BackupJob, signal?: AbortSignal): Promise<BackupResult> {
-  const { destination, dataDir } = job;
+  const { destination, dataDir, localFallback } = job;
+  if (localFallback !== undefined && exposesKeys(job, dataDir)) {
+    const local = await takeBackup({ ...job, ...localFallback, destination: localDestination }, signal);
+    const redirected = `the backup is in the data directory instead of ${destinationLocation(destination, dataDir)}, because it has the cluster's keys and no passphrase: ${exposureRemedy}`;
+    return { ...local, warning: [redirected, local.warning ?? []].flat().join("; ") };
+  }
+  refuseExposure(job, dataDir);
   const result = await storeBackup(openStorage(destination, dataDir, signal), job, (write) => {
     const checkedWrite: typeof write = (bytes) => {
       if (job.avoidsDiskPressure) requireHeadroom(statfsSync(destinationLocation(destination, dataDir)));

@@ -180,6 +180,11 @@ export const settings = {
       "backup destination: a directory or s3://BUCKET/PREFIX",
       kept,
     ),
+    "backup-unencrypted": setting(
+      "[bool]",
+      value.yesOrNo,
+      "allow backup-to outside this machine without a passphrase",
+    ),
     "backup-s3-endpoint": setting("<url>", value.text, "the S3 server: https://HOST[:PORT]"),
     "backup-s3-region": setting("<region>", value.text, "the bucket's region"),
     "backup-s3-credentials-file": setting("<file>", value.path, "file with the S3 access key and secret key"),

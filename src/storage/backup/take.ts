@@ -6,6 +6,7 @@ import { openStorage } from "#ops/backup/destination.ts";
 import type { ManifestName } from "#ops/backup/names.ts";
 import { requirePassphrase } from "#ops/backup/policy.ts";
 import type { BackupJob, BackupResult } from "#ops/backup/take.ts";
+import { exposesKeys } from "#ops/backup/exposure.ts";
 import { takeBackup } from "#ops/backup/take.ts";
 import { readClusterObjects } from "./cluster-view.ts";
 import { listManifests, manifestNameFor, readManifest, writeManifest } from "./manifest-files.ts";
@@ -27,6 +28,8 @@ export async function takeBackupWithVolumes(
   signal: AbortSignal,
   report: (progress: string) => void,
 ): Promise<BackupResult> {
+  // Such a backup has no volume data, and must not cause backups at the destination to expire.
+  if (exposesKeys(job, job.dataDir)) return takeBackup({ ...job, ...(keep && { keep }) }, signal);
   const { backup } = await takeBackup(job, signal);
   const access = { ...job, signal, report };
   let manifest: Manifest | undefined;

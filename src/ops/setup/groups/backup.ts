@@ -15,7 +15,7 @@ import { groupOf, type PreparedGroup, type SettingsGroup } from "../group.ts";
 
 const destination: SettingsGroup = {
   name: "backup-to",
-  keys: settingKeys.filter((key) => /^backup-(to|s3-)/.test(key)),
+  keys: settingKeys.filter((key) => /^backup-(to|s3-|unencrypted)/.test(key)),
   prepare(values, { dataDir, warn }) {
     const { "backup-to": to, "backup-s3-credentials-file": credentials, "backup-s3-ca-file": ca } = values;
     if (to === undefined) throw new Error("this setting requires backup-to in the form s3://BUCKET/PREFIX");
@@ -27,10 +27,11 @@ const destination: SettingsGroup = {
       s3AllowHttp: values["backup-s3-allow-http"],
       s3CredentialsFile: credentials,
       s3CaFile: ca,
+      unencrypted: values["backup-unencrypted"],
     };
     const digest = digestOf([settings, credentials && readSecret(credentials, warn), ca && readInput(ca)]);
     return {
-      ...policyChange(dataDir, settings),
+      ...policyChange(dataDir, { ...settings, unencrypted: settings.unencrypted ?? false }),
       facts: [{ id: "", text: to, digest }],
       rejection: destinationError(settings),
     };
@@ -59,10 +60,12 @@ const schedule: SettingsGroup = {
   check: ({ "backup-schedule": schedule = "off" }) => parseSchedule(schedule),
 };
 
-export const backupGroups = [destination, retention, passphrase, volumeData, schedule];
+/** The passphrase is first, because a destination outside the machine needs it. */
+export const backupGroups = [passphrase, destination, retention, volumeData, schedule];
 
 function policyChange(dataDir: string, settings: BackupSettings): Partial<PreparedGroup> {
-  const preview = () => planBackups(dataDir, settings);
+  const remedy = "set backup-passphrase-file, or accept the risk with backup-unencrypted";
+  const preview = () => planBackups(dataDir, settings, remedy);
   return { isAtomic: true, dependsOn: /^backup-/, preview, send: async () => (await preview()).apply() };
 }
 
