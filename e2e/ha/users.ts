@@ -54,6 +54,9 @@ export async function checkUsers(t: TestContext, lab: TestLab): Promise<void> {
 
   await t.test("a user is limited to their namespace, and is known by name", async () => {
     assert.match((await alice.run(["get", "secrets", "-A"])).stderr, /User "alice" cannot list/);
+    const privileged = ["run", "root", `--image=${demoImage}`, "--privileged"];
+    assert.match((await alice.run(privileged)).stderr, /violates PodSecurity "baseline/);
+    assert.match((await lab.exec("n1", "users", "add", "eve", "--role=edit")).stderr, /become root.*--yes/);
     assert.match(await trivet("users list"), /^alice +edit +team +\S+Z +\S+Z$/m);
     await waitFor("the author", async () => (await trivet("history pod web -n team")).includes("alice"));
     const auditLog = `${lab.node("n1").dataDir}/audit/audit.log`;

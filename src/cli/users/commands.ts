@@ -18,6 +18,7 @@ export function addUserCommands(program: Command, context: CommandContext): void
       if (Number.isNaN(Number(text))) return;
       context.progress.line(`warning: --expires ${text} means ${text} seconds; for days, write ${text}d`);
     })
+    .option("--yes", "confirm a role with which the user can become root on the nodes")
     .addOption(formatOption(["pretty", "json"]))
     .action(async (name, flags) => (await import("./actions.ts")).addCommand(context, name, flags));
   dataDir(users.command("list").description("list the users"))

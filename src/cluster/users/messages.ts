@@ -8,6 +8,8 @@ export const userRequestSchema = v.object({
   namespace: v.optional(v.string()),
   /** Default: the token does not expire. */
   ttlSeconds: v.optional(v.number()),
+  /** The administrator accepts what `rootAccessOf` describes. */
+  allowsRoot: v.optional(v.boolean()),
 });
 export type UserRequest = v.InferOutput<typeof userRequestSchema>;
 
@@ -16,7 +18,13 @@ export const userListSchema = v.object({ users: v.array(userSchema) });
 /** The bindings that someone else has created for the user's name. They apply to every user of that name. */
 const otherBindings = v.array(v.string());
 
-export const addedUserSchema = v.object({ user: userSchema, token: v.string(), otherBindings });
+export const addedUserSchema = v.object({
+  user: userSchema,
+  token: v.string(),
+  otherBindings,
+  /** The level that the user's namespace enforces, if the role can create pods. */
+  podSecurity: v.optional(v.string()),
+});
 export type AddedUser = v.InferOutput<typeof addedUserSchema>;
 
 export const revokedUserSchema = v.object({ existed: v.boolean(), otherBindings });

@@ -2,11 +2,14 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
+import { createClient } from "#kube/client/client.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import { RequestLifetime } from "#lib/base/credential.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { until } from "#lib/testing/until.test-support.ts";
+import { confineExistingUsers } from "./confinement-migration.ts";
+import { enforceLabel } from "./confinement.ts";
 import type { AddedUser } from "./messages.ts";
 import { groupOf } from "./records.ts";
 import { serveUsers } from "./route.ts";
@@ -14,6 +17,7 @@ import type { UsersOptions } from "./route.ts";
 
 const users = "/trivet/v1/users";
 const bindings = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings";
+const namespaces = "/api/v1/namespaces";
 const pods = "/api/v1/namespaces/default/pods";
 const secrets = "/api/v1/namespaces/default/secrets";
 const noQuorum = () => Promise.reject(new StatusError("ServiceUnavailable", "no quorum"));
@@ -77,6 +81,50 @@ test("a user has their role in their namespace until they are revoked", async (t
   assert.equal(await statusOf(other.token, "/api/v1/pods"), 200);
   assert.deepEqual(await userBindings(), [groupOf(other.user)]);
   assert.equal((await revoke("alice")).body.existed, false);
+});
+
+test("the namespace of a user who can create pods enforces baseline, unless it has a level", async (t) => {
+  const { add, send } = await startCluster(t);
+  for (const [name, role, before, after] of [
+    ["a", "edit", undefined, "baseline"],
+    ["b", "admin", undefined, "baseline"],
+    ["c", "edit", "restricted", "restricted"],
+    ["d", "edit", "privileged", "privileged"],
+    ["e", "view", undefined, undefined],
+  ] as const) {
+    await send("POST", namespaces, { metadata: { name, labels: { [enforceLabel]: before } } });
+    assert.equal((await add(name, { role, namespace: name })).podSecurity, after);
+    assert.equal((await send("GET", `${namespaces}/${name}`)).body.metadata.labels[enforceLabel], after);
+  }
+});
+
+test("a user whom Pod Security cannot confine needs a confirmation", async (t) => {
+  const { add, post, userBindings } = await startCluster(t);
+  const grants = [
+    { role: "edit" },
+    { role: "admin" },
+    { role: "edit", namespace: "kube-system" },
+    { role: "cluster-admin", namespace: "default" },
+  ];
+  for (const grant of grants) assert.match((await post("alice", grant)).body.message, /become root/);
+  assert.deepEqual(await userBindings(), []);
+  for (const [index, grant] of grants.entries()) await add(`user-${index}`, { ...grant, allowsRoot: true });
+});
+
+test("a migration confines the namespaces of earlier users", async (t) => {
+  const { add, send, options, backend } = await startCluster(t);
+  const names = ["current", "expired"];
+  for (const name of names) {
+    await send("POST", namespaces, { metadata: { name } });
+    await add(name, { role: "edit", namespace: name, ...(name === "expired" && { ttlSeconds: 60 }) });
+    await send("PATCH", `${namespaces}/${name}`, { metadata: { labels: { [enforceLabel]: null } } });
+  }
+  const user = { name: "admin", groups: ["system:masters"] };
+  const client = createClient({ transport: options.api, userAgent: "test", user });
+  await confineExistingUsers(client, backend, Date.now() + 61_000);
+  const levelOf = async (name: string) =>
+    (await send("GET", `${namespaces}/${name}`)).body.metadata.labels[enforceLabel];
+  assert.deepEqual(await Promise.all(names.map(levelOf)), ["baseline", undefined]);
 });
 
 test("the datastore has no token, the list has no hash, and a cluster-admin cannot manage users", async (t) => {

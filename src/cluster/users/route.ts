@@ -15,6 +15,7 @@ import { errorMessage, StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpResponse, RouteRequest } from "#lib/base/http.ts";
 import { badRequest } from "#lib/base/status.ts";
 import { createBinding, deleteBindings, findBindings } from "./bindings.ts";
+import { confineNamespace, namespaceToConfine, rootAccessOf } from "./confinement.ts";
 import { userListSchema, userRequestSchema } from "./messages.ts";
 import type { AddedUser, RevokedUser, UserRequest } from "./messages.ts";
 import { hasExpired, hashToken, readUsers, userRecordSchema, usersPrefix } from "./records.ts";
@@ -48,9 +49,14 @@ export async function serveUsers(options: UsersOptions, request: RouteRequest): 
 async function addUser(context: Context, name: string, request: UserRequest): Promise<AddedUser> {
   const { backend, client } = context;
   const user = newUser(name, request, context.nowMs());
+  const rootAccess = rootAccessOf(user);
+  if (rootAccess !== undefined && request.allowsRoot !== true)
+    throw badRequest(`${rootAccess}: confirm with "--yes"`);
   const key = usersPrefix + name;
   checkCanAdd(context, await readStored(backend, key, userRecordSchema));
   const { own: leftovers, others } = await findBindings(client, name);
+  const namespace = namespaceToConfine(user);
+  const podSecurity = namespace && (await confineNamespace(client, namespace));
   await createBinding(client, user);
   const token = userTokenPrefix + randomBytes(32).toString("hex");
   await updateStored(backend, key, userRecordSchema, (existing) => {
@@ -59,7 +65,7 @@ async function addUser(context: Context, name: string, request: UserRequest): Pr
   });
   // Only now is it certain that no concurrent request needs these. They grant nothing, so a failure must not lose the token.
   await Promise.allSettled([deleteBindings(client, leftovers)]);
-  return { user, token, otherBindings: others };
+  return { user, token, otherBindings: others, podSecurity };
 }
 
 function newUser(name: string, { role, namespace, ttlSeconds }: UserRequest, nowMs: number): User {

@@ -65,4 +65,14 @@ export const clusterMigrations: readonly DataMigration<ClusterMigrationContext, 
     stage: "final",
     run: async ({ client }) => (await import("./settings.ts")).migrateSettings(client),
   },
+  {
+    name: "enforce Pod Security in the namespaces of users",
+    stage: "final",
+    run: async ({ client, replica }) =>
+      (await import("#cluster/users/confinement-migration.ts")).confineExistingUsers(
+        client,
+        replica.backend,
+        Date.now(),
+      ),
+  },
 ];

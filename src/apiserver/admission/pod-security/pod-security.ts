@@ -42,6 +42,11 @@ export function podSecurity(registry: ResourceRegistry): AdmissionPlugin {
   };
 }
 
+export function violatesBaseline(pod: KubeObject): boolean {
+  const { enforce } = parseNamespacePolicy({ [`${podSecurityPrefix}enforce`]: "baseline" });
+  return violationsOf(podViewOf(pod.metadata, pod["spec"] as PodSpec), enforce).length > 0;
+}
+
 function namespacePolicy(registry: ResourceRegistry, namespace: string): NamespacePolicy {
   const stored = registry.builtIn("", "namespaces").stored;
   return parseNamespacePolicy(stored?.cache.get(objectKey(stored, "", namespace))?.labels);
