@@ -1,12 +1,13 @@
 /**
  * Finds and stops the nginx processes of a node's ingress proxy, regardless of which process started them. They are
- * identified by their user and working directory.
+ * identified by the inode of their working directory, in which only root can start a process.
  */
 import { hash } from "node:crypto";
-import { existsSync, readdirSync, readlinkSync, realpathSync, rmSync, statSync } from "node:fs";
+import { existsSync, realpathSync, rmSync, statSync } from "node:fs";
 import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { waitUntil } from "#lib/async/wait.ts";
-import { commandLineOf, sendSignal, topmostOf } from "#lib/host/processes.ts";
+import { holdsFile, listProcesses } from "#lib/host/process-identity.ts";
+import { readStat, sendSignal } from "#lib/host/processes.ts";
 import { unmountSecretFiles } from "./secret-files.ts";
 
 /**
@@ -18,11 +19,15 @@ export function prefaceScriptOf(dir: string): string {
 }
 
 export function findNginxMaster(dir: string): number | undefined {
-  return topmostOf(processesIn(dir).filter((pid) => isMaster(pid, dir)))[0];
+  const startOf = (pid: number): number => readStat(pid)?.startTicks ?? Infinity;
+  return processesIn(dir)
+    .filter((pid) => isMaster(pid, dir))
+    .toSorted((a, b) => startOf(a) - startOf(b))[0];
 }
 
+/** The master leads the session that its workers inherit. */
 export function isMaster(pid: number, dir: string): boolean {
-  return commandLineOf(pid)[0]?.startsWith("nginx: master") === true && runsIn(pid, realpathSync(dir));
+  return readStat(pid)?.session === pid && runsIn(pid, dir);
 }
 
 /**
@@ -41,17 +46,10 @@ export async function stopProxy(dir: string): Promise<void> {
 }
 
 function processesIn(dir: string): number[] {
-  if (!existsSync(dir)) return [];
-  const real = realpathSync(dir);
-  return readdirSync("/proc")
-    .map(Number)
-    .filter((pid) => pid > 0 && runsIn(pid, real));
+  return existsSync(dir) ? listProcesses().filter((pid) => runsIn(pid, dir)) : [];
 }
 
-function runsIn(pid: number, realDir: string): boolean {
-  try {
-    return statSync(`/proc/${pid}`).uid === proxyUid && readlinkSync(`/proc/${pid}/cwd`) === realDir;
-  } catch {
-    return false;
-  }
+/** The UID proves nothing. It only excludes an administrator's shell in the directory. */
+function runsIn(pid: number, dir: string): boolean {
+  return statSync(`/proc/${pid}`, { throwIfNoEntry: false })?.uid === proxyUid && holdsFile(pid, "cwd", dir);
 }

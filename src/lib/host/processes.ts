@@ -4,7 +4,10 @@ import { waitUntil } from "#lib/async/wait.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import { execute } from "./subprocess.ts";
 
-/** Returns an empty list if the process has exited, even if it is still a zombie. */
+/**
+ * Returns an empty list if the process has exited, even if it is still a zombie. The process chooses the result, so
+ * recognize a daemon with `process-identity.ts`.
+ */
 export function commandLineOf(pid: number): string[] {
   return readNulSeparated(pid, "cmdline");
 }
@@ -33,7 +36,9 @@ export function topmostOf(pids: readonly number[]): number[] {
 }
 
 /** Returns undefined if the process has exited, even if it is still a zombie. `startTicks` counts from the boot. */
-export function readStat(pid: number): { name: string; parent: number; startTicks: number } | undefined {
+export function readStat(
+  pid: number,
+): { name: string; parent: number; session: number; startTicks: number } | undefined {
   let text: string;
   try {
     text = readFileSync(`/proc/${pid}/stat`, "utf8");
@@ -49,12 +54,16 @@ export function readStat(pid: number): { name: string; parent: number; startTick
   return {
     name: text.slice(text.indexOf("(") + 1, close),
     parent: Number(fields[1]),
+    session: Number(fields[3]),
     startTicks: Number(fields[19]),
   };
 }
 
 /** Checks whether the process shares a namespace with this one. Returns undefined if the namespace cannot be read. */
-export function sharesNamespace(pid: number, kind: "net" | "mnt" | "cgroup"): boolean | undefined {
+export function sharesNamespace(
+  pid: number,
+  kind: "net" | "mnt" | "cgroup" | "pid" | "user",
+): boolean | undefined {
   try {
     return readlinkSync(`/proc/${pid}/ns/${kind}`) === readlinkSync(`/proc/self/ns/${kind}`);
   } catch {

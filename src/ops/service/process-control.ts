@@ -2,10 +2,11 @@
  * Starts and stops the node in the background, and determines whether it is running, restarting or failed. With or
  * without systemd, the node's PID is stored in DATA/trivet.pid and its last exit in DATA/restarts.
  */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as v from "valibot";
-import { commandLineOf, sendSignal, sharesNamespace, waitForProcessExit } from "#lib/host/processes.ts";
+import { findRootProcesses } from "#lib/host/process-identity.ts";
+import { sendSignal, sharesNamespace, waitForProcessExit } from "#lib/host/processes.ts";
 import { removeDurably } from "#lib/host/files.ts";
 import type { NodeProcess } from "#lib/host/pid-file.ts";
 import { processFromPidFile, writePidFile as writeProcess } from "#lib/host/pid-file.ts";
@@ -128,14 +129,14 @@ export async function stopNode(dataDir: string, timeoutMs: number): Promise<"sto
 
 /** Stops a node whose PID file was moved or deleted with its data directory. Its supervisor then exits too. */
 export async function stopLostNode(dataDir: string, timeoutMs: number): Promise<void> {
-  const isNode = (pid: number): boolean =>
-    commandLineOf(pid).join("\0").endsWith(["", "serve", "--data-dir", dataDir, "--no-create"].join("\0"));
-  const pids = readdirSync("/proc")
-    .map(Number)
-    .filter((pid) => isNode(pid) && sharesNamespace(pid, "mnt"));
+  const ending = ["", "serve", "--data-dir", dataDir, "--no-create"].join("\0");
+  const find = (): number[] =>
+    findRootProcesses((args) => args.join("\0").endsWith(ending)).filter((pid) =>
+      sharesNamespace(pid, "mnt"),
+    );
   for (const signal of ["SIGTERM", "SIGKILL"] as const) {
-    for (const pid of pids.filter(isNode)) sendSignal(pid, signal);
-    await waitForProcessExit(() => pids.some(isNode), timeoutMs);
+    for (const pid of find()) sendSignal(pid, signal);
+    await waitForProcessExit(() => find().length > 0, timeoutMs);
   }
 }
 

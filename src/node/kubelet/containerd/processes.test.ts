@@ -32,3 +32,12 @@ test("a node's own daemon and shims are not taken for those of another node", { 
   for (const flags of ["--config /node/config.toml", "-address /node/sock"])
     assert.equal(evaluateBeside("echo; kill -STOP $$", flags, others), "[0,1]");
 });
+
+test("a process without root's privileges cannot pose as containerd", { skip }, () => {
+  const imitation = `exec -a containerd bash --norc -c "echo; kill -STOP \\$\\$" - --config /node/config.toml`;
+  const daemonAfter = (command: string): string =>
+    evaluateBeside(`exec ${command} bash --norc -c '${imitation}'`, "", 'processes.findDaemon("/node") ?? 0');
+  assert.equal(daemonAfter("env"), "2");
+  assert.equal(daemonAfter("setpriv --reuid 54321"), "0");
+  assert.equal(daemonAfter("setpriv --bounding-set -sys_admin --inh-caps -all"), "0");
+});

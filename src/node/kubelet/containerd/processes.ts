@@ -1,12 +1,13 @@
 /**
- * Finds and stops the containerd daemon and shims of a node. Processes are identified by their command lines, which
- * works even if the PID file or the data directory has been removed.
+ * Finds and stops the containerd daemon and shims of a node. Among the processes that have root's privileges on
+ * the host, the command line tells whose they are. That works even if the data directory has been removed.
  */
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { basename, dirname, isAbsolute, join } from "node:path";
 import { readIfExists } from "#lib/host/files.ts";
 import { canonicalPath, findExecutable } from "#lib/host/paths.ts";
+import { findRootProcesses } from "#lib/host/process-identity.ts";
 import {
   commandLineOf,
   sendSignal,
@@ -28,15 +29,11 @@ const runcRoot = "/run/containerd/runc/k8s.io";
 
 /** Lists all containerd daemons and shims on the host, including those of Docker and of other nodes. */
 export function runtimeProcesses(): RuntimeProcess[] {
-  return readdirSync("/proc")
-    .map(Number)
-    .filter(Number.isInteger)
-    .flatMap((pid) => {
-      const [program = "", ...args] = commandLineOf(pid);
-      if (!basename(program).startsWith("containerd")) return [];
-      const path = args.find((_, index) => ["--config", "-address"].includes(args[index - 1] ?? ""));
-      return path !== undefined && isAbsolute(path) ? [{ pid, path }] : [];
-    });
+  return findRootProcesses(([program = ""]) => basename(program).startsWith("containerd")).flatMap((pid) => {
+    const args = commandLineOf(pid);
+    const path = args.find((_, index) => ["--config", "-address"].includes(args[index - 1] ?? ""));
+    return path !== undefined && isAbsolute(path) ? [{ pid, path }] : [];
+  });
 }
 
 /** Omits the daemon whose config.toml is in `dir`, and the shims of `socket`. */

@@ -9,7 +9,8 @@ import { dirname, join } from "node:path";
 import { retry, waitUntil } from "#lib/async/wait.ts";
 import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import { readIfExists } from "#lib/host/files.ts";
-import { commandLineOf, sendSignal, waitForProcessExit } from "#lib/host/processes.ts";
+import { holdsFile } from "#lib/host/process-identity.ts";
+import { sendSignal, waitForProcessExit } from "#lib/host/processes.ts";
 import { run, startProcess } from "#lib/host/subprocess.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
 import { batch, familyFlags, hostRunner } from "#network/kernel/tools.ts";
@@ -131,10 +132,8 @@ export class NfsServer {
 
   get #pid(): number | undefined {
     const pid = Number(readIfExists(join(this.#record, "pid")));
-    const isDaemon = commandLineOf(pid).some(
-      (arg) => arg.startsWith("--storagedir=") && arg.includes(this.#id),
-    );
-    return isDaemon ? pid : undefined;
+    // The PID may have been reused. Only the daemon has the log as its standard error.
+    return holdsFile(pid, "fd/2", join(this.#record, "log")) ? pid : undefined;
   }
 
   async #startDaemon({ path, libraryDirs }: Nfsdcld, stateDir: string): Promise<void> {
