@@ -6,13 +6,15 @@
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { existsSync, readFileSync } from "node:fs";
+import { chmodSync, existsSync, readFileSync } from "node:fs";
 import { Agent, createServer as createHttpServer } from "node:http";
 import { createServer } from "node:net";
+import { join } from "node:path";
 import { WebSocket } from "ws";
 import { until } from "#lib/testing/until.test-support.ts";
 import { installCrds } from "#ingress/control/install.ts";
 import { crdRevision, revisionAnnotation } from "#ingress/definitions/definitions.ts";
+import { placeholderFile } from "#ingress/config/nginx.ts";
 import { feedPath } from "#ingress/names.ts";
 import { findNginxMaster } from "#ingress/node/processes.ts";
 import { gatewayGroup } from "#ingress/plan/gateway-api.ts";
@@ -86,6 +88,32 @@ export const lifecycleScenarios: Scenarios = {
       "a proxy in place of orphaned workers",
     );
     await expectResponses(["/", "v3"]);
+  },
+
+  async "a reload that fails closes the route that needs it, and is reported"(stage) {
+    await stage.apply(ingress("shop", ["shop.test/*=v1"]), ingress("web", ["web.test/*=v1"]));
+    await expectResponses(["shop.test/", "v1"], ["web.test/", "v1"]);
+    const master = findNginxMaster(stage.dir);
+    const placeholder = join(stage.dir, placeholderFile);
+    chmodSync(placeholder, 0o600);
+    try {
+      await stage.apply(
+        named("Secret", "shoppers", { stringData: { auth: "user:{PLAIN}secret" } }),
+        ingress("shop", ["shop.test/*=v1"], {
+          "auth-type": "basic",
+          "auth-secret": "shoppers",
+          // No other scenario leaves a profile with this limit in the configuration.
+          "proxy-body-size": "1234k",
+        }),
+        ingress("web", ["web.test/*=v2"]),
+      );
+      await expectResponses(["shop.test/", { status: 503 }], ["web.test/", "v2"]);
+      assert.match(await stage.warning("one", "IngressNotServed", "are closed"), /placeholder\.pem/);
+    } finally {
+      chmodSync(placeholder, 0o640);
+    }
+    await expectResponses(["shop.test/", { status: 401 }]);
+    assert.equal(findNginxMaster(stage.dir), master);
   },
 
   async "a port that is in use is reported, and served once it is free"(stage) {

@@ -22,6 +22,8 @@ export const feedPath = "/trivet/v1/ingress";
 export const portsAnnotation = "trivet.dev/ingress-ports";
 /** An extra key in the ports annotation. It holds the error if a port needs h2c and the node does not support it. */
 export const h2cKey = "h2c";
+/** Another extra key. It holds the error while nginx runs an earlier configuration, and closes routes for that reason. */
+export const reloadKey = "reload";
 /** On an Ingress or Gateway, "true" requests ACME certificates. On a Secret, it marks a certificate issued by ACME. */
 export const acmeAnnotation = "trivet.dev/acme";
 /** On a Secret, proves that the cluster ordered the certificate, so that its renewal is exempt from the quotas. */

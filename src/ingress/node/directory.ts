@@ -15,7 +15,7 @@ import { createAuthority, issueCertificate } from "#cluster/pki/certificates.ts"
 import { readIfExists } from "#lib/host/files.ts";
 import { proxyUid } from "#kube/contracts/policy-aliases.ts";
 import { lifelineFile, placeholderFile, tableFileOf } from "../config/nginx.ts";
-import type { Table } from "../plan/model.ts";
+import type { Frame, Table } from "../plan/model.ts";
 import type { Change } from "../table-changes.ts";
 import { prefaceScriptOf } from "./processes.ts";
 import { mountSecretFiles, requireSecretFilesInMemory } from "./secret-files.ts";
@@ -116,6 +116,15 @@ export class ProxyDirectory {
     this.#appendBudget -= text.length;
     if (this.#appendBudget >= 0) fs.appendFileSync(join(this.path, tableFileOf(configId)), text);
     return this.#appendBudget >= 0;
+  }
+
+  /** Returns the frame of a configuration's table. nginx has loaded at least its profiles. */
+  readFrame(configId: string): Frame | undefined {
+    const prefix = "frame\t";
+    const line = this.read(tableFileOf(configId))
+      ?.split("\n")
+      .findLast((each) => each.startsWith(prefix));
+    return line === undefined ? undefined : (JSON.parse(line.slice(prefix.length)) as Frame);
   }
 
   /** The placeholder always loads. No peer trusts it as a certificate, and it verifies no peer as a CA bundle. */

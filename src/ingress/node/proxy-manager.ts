@@ -11,7 +11,7 @@ import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client } from "#kube/client/types.ts";
 import { builtIn, fieldManager } from "../control/resources.ts";
-import { portsAnnotation } from "../names.ts";
+import { portsAnnotation, reloadKey } from "../names.ts";
 import type { Endpoint, Table } from "../plan/model.ts";
 import { hasRunIn, Proxy, removeProxy, unservedPorts } from "./proxy.ts";
 import type { PortStates } from "./proxy.ts";
@@ -117,10 +117,12 @@ export class ProxyManager {
       const { ports } = frameIn(table);
       const served = proxy.ports;
       const message = errorMessage(error);
-      this.#setPortStates(
-        Object.fromEntries(ports.map(({ port }) => [port, served.includes(port) ? null : message])),
-      );
-      if (served.length > 0) this.#warn(`failed to apply routing changes: ${message}`);
+      this.#setPortStates({
+        ...Object.fromEntries(ports.map(({ port }) => [port, served.includes(port) ? null : message])),
+        ...(served.length > 0 && {
+          [reloadKey]: `routes that need a new nginx configuration are closed: ${message}`,
+        }),
+      });
       throw error;
     }
   }

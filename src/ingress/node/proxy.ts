@@ -17,17 +17,18 @@ import { parseJson } from "#lib/base/validate.ts";
 import { equalJson } from "#lib/base/json.ts";
 import { renderNginxConfig, configIdPlaceholder } from "../config/nginx.ts";
 import type { NginxHost } from "../config/nginx.ts";
-import { h2cKey } from "../names.ts";
+import { h2cKey, reloadKey } from "../names.ts";
 import type { Frame, Table } from "../plan/model.ts";
 import { changesBetween } from "../table-changes.ts";
 import { ProxyDirectory } from "./directory.ts";
 import { Nginx, RejectedFileError, pathForNginx } from "./nginx.ts";
 import { prefaceScriptOf, stopProxy } from "./processes.ts";
+import { tableForStaleConfig } from "./stale-config.ts";
 import { buildIdOf, createNginxInstaller, layout } from "./installation.ts";
 import { frameIn } from "../plan/model.ts";
 
 /** Maps each port to the reason why it is not served, or to null if it is served. */
-export type PortStates = Record<number, string | null> & { [h2cKey]?: string };
+export type PortStates = Record<number, string | null> & { [h2cKey]?: string; [reloadKey]?: string };
 
 /** The build and ports of the running nginx. They are stored in a file, for the next process that adopts nginx. */
 const runningStateSchema = v.object({ build: v.string(), ports: v.array(v.number()) });
@@ -43,6 +44,7 @@ export class Proxy {
   readonly #nginx: Nginx;
   readonly #ensureNginx: () => Promise<string>;
   #applied: { table: Table; frame: Frame; configId: string; states: PortStates } | undefined;
+  #hasFailed = false;
 
   constructor(dir: string, stop: AbortSignal, onPossibleExit: () => void, clock: Pick<Clock, "monotonicMs">) {
     this.#directory = new ProxyDirectory(dir);
@@ -55,7 +57,26 @@ export class Proxy {
     return this.#readRunningState()?.ports ?? [];
   }
 
+  /** If this rejects, the routes that nginx cannot serve as the table specifies are closed. */
   async serve(table: Table): Promise<PortStates> {
+    // Another attempt may take as long to fail as the last one.
+    if (this.#hasFailed) await this.#failClosed(table);
+    try {
+      const states = await this.#apply(table);
+      this.#hasFailed = false;
+      return states;
+    } catch (error) {
+      this.#hasFailed = true;
+      await this.#failClosed(table);
+      throw error;
+    }
+  }
+
+  release(): void {
+    this.#nginx.release();
+  }
+
+  async #apply(table: Table): Promise<PortStates> {
     const frame = frameIn(table);
     const last = this.#applied;
     this.#applied = undefined;
@@ -73,8 +94,22 @@ export class Proxy {
     return this.#applied.states;
   }
 
-  release(): void {
-    this.#nginx.release();
+  /** Makes the configuration that is in effect follow the table. Stops nginx if that is impossible. */
+  async #failClosed(table: Table): Promise<void> {
+    this.#applied = undefined;
+    let isUpdated = false;
+    try {
+      const configId = this.#nginx.isRunning ? await this.#nginx.notifyWorkers() : undefined;
+      // The response comes from an unprivileged process, and becomes part of a path.
+      if (configId === undefined || !/^\w+$/.test(configId)) return;
+      const served = this.#directory.readFrame(configId);
+      const adapted = served && tableForStaleConfig(table, served);
+      if (adapted === undefined) return;
+      this.#directory.writeTable(adapted, configId, false);
+      isUpdated = (await this.#nginx.notifyWorkers()) !== undefined;
+    } finally {
+      if (!isUpdated) await this.#nginx.stop();
+    }
   }
 
   async #updateTable(last: { table: Table; configId: string }, table: Table): Promise<void> {
@@ -145,7 +180,7 @@ export class Proxy {
 
 export function unservedPorts(states: PortStates): number[] {
   return Object.entries(states).flatMap(([key, portError]) =>
-    key === h2cKey || portError === null ? [] : Number(key),
+    key === h2cKey || key === reloadKey || portError === null ? [] : Number(key),
   );
 }
 

@@ -7,7 +7,7 @@ import { tryParseJson } from "#lib/base/validate.ts";
 import { isObject } from "#lib/base/json.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
-import { h2cKey, ingressKey, portsAnnotation } from "../names.ts";
+import { h2cKey, ingressKey, portsAnnotation, reloadKey } from "../names.ts";
 import { keyOf } from "./view.ts";
 import type { Objects, View } from "./view.ts";
 
@@ -19,6 +19,7 @@ export interface ProxyNode {
   /** Maps each port to the reason why it is not served, or to null if it is served. */
   ports: ReadonlyMap<number, string | null>;
   h2cError: string | undefined;
+  reloadError: string | undefined;
 }
 
 export class ProxyAddresses {
@@ -79,8 +80,10 @@ export function loadBalancerAddressesOf(service: Objects["Service"] | undefined)
 }
 
 export function proxyErrors(nodes: readonly ProxyNode[]): string[] {
-  return nodes.flatMap(({ name, ports, h2cError }) =>
-    [...new Set(ports.values()), h2cError].filter(Boolean).map((each) => `node ${name}: ${each}`),
+  return nodes.flatMap(({ name, ports, h2cError, reloadError }) =>
+    [...new Set(ports.values()), h2cError, reloadError]
+      .filter(Boolean)
+      .map((each) => `node ${name}: ${each}`),
   );
 }
 
@@ -90,9 +93,11 @@ export function proxyNode(node: Objects["Node"]): ProxyNode {
       .filter(({ type, address }) => type === addressType && parseIp(address) !== undefined)
       .map(({ address }) => address);
   const [external, internal] = [ofType("ExternalIP"), ofType("InternalIP")];
-  const { [h2cKey]: h2cError, ...byPort } = parsePortErrors(
-    node.metadata.annotations?.[portsAnnotation] ?? "{}",
-  );
+  const {
+    [h2cKey]: h2cError,
+    [reloadKey]: reloadError,
+    ...byPort
+  } = parsePortErrors(node.metadata.annotations?.[portsAnnotation] ?? "{}");
   const ports = new Map(Object.entries(byPort).map(([port, error]) => [Number(port), error || null]));
   return {
     name: keyOf(node),
@@ -100,6 +105,7 @@ export function proxyNode(node: Objects["Node"]): ProxyNode {
     internal,
     ports,
     h2cError,
+    reloadError,
   };
 }
 
