@@ -70,9 +70,9 @@ test("a pulled clone: failed trial, rollback, upgrade", { skip }, async (t) => {
 });
 
 async function endpointOf(dataDir: string): Promise<NodeSteps> {
-  const { name, ports } = readIdentity(dataDir)!;
+  const { name, role, ports } = readIdentity(dataDir)!;
   const credentials = await issueCredentials(readAuthorities(dataDir).cluster);
-  return remoteSteps(name, () =>
+  return remoteSteps({ name, role }, () =>
     connectToUpgradeEndpoint({ name, host: "127.0.0.1", port: ports.agent }, credentials),
   );
 }

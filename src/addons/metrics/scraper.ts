@@ -31,7 +31,7 @@ export class Scraper {
   readonly #options: ScraperOptions;
   #samples = new Map<string, { before: SummarySample | undefined; now: SummarySample }>();
   #nodes = new Map<string, ObjectMeta>();
-  #pods = new Map<string, ObjectMeta>();
+  #pods = new Map<string, { node: string | undefined; metadata: ObjectMeta }>();
   readonly #failingNodes = new Set<string>();
   readonly #loop: Reconciler;
 
@@ -55,13 +55,16 @@ export class Scraper {
     });
   }
 
-  /** The namespace "" means all namespaces. */
+  /** The namespace "" means all namespaces. A node is believed only about its own pods. */
   podMetrics(namespace: string): PodMetricsObject[] {
-    const metadata = (uid: string): ObjectMeta | undefined => {
+    const metadata = (uid: string, node: string): ObjectMeta | undefined => {
       const known = this.#pods.get(uid);
-      return namespace === "" || known?.namespace === namespace ? known : undefined;
+      if (known?.node !== node) return undefined;
+      return namespace === "" || known.metadata.namespace === namespace ? known.metadata : undefined;
     };
-    return this.#freshSamplePairs().flatMap(({ before, now }) => podMetricsOf(metadata, before, now));
+    return this.#freshSamplePairs().flatMap(({ name, before, now }) =>
+      podMetricsOf((uid) => metadata(uid, name), before, now),
+    );
   }
 
   close(): Promise<void> {
@@ -79,7 +82,12 @@ export class Scraper {
     const { client } = this.#options;
     const [nodeList, podList] = await Promise.all([client.list(nodes), client.list(pods)]);
     this.#nodes = new Map(nodeList.items.map(({ metadata }) => [metadata.name, trimMetadata(metadata)]));
-    this.#pods = new Map(podList.items.map(({ metadata }) => [metadata.uid, trimMetadata(metadata)]));
+    this.#pods = new Map(
+      podList.items.map(({ metadata, spec }) => [
+        metadata.uid,
+        { node: spec?.nodeName, metadata: trimMetadata(metadata) },
+      ]),
+    );
     for (const name of this.#samples.keys()) if (!this.#nodes.has(name)) this.#samples.delete(name);
     const names = [...this.#nodes.keys()];
     const workers = Array.from({ length: Math.min(maxConcurrentScrapes, names.length) }, async () => {

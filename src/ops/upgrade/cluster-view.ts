@@ -10,6 +10,7 @@ import type { TlsCredentials } from "#lib/tls/credentials.ts";
 import { listReplicatedVolumes, listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
+import type { NodeRole } from "#cluster/state/token.ts";
 import { listCopyIds } from "#cluster/state/volume-copies.ts";
 import { readAuthorities } from "#cluster/pki/key-state.ts";
 import { nodeHealth } from "./health.ts";
@@ -83,9 +84,11 @@ export async function openClusterView(dataDir: string, identity: NodeIdentity): 
           .filter(({ witness }) => witness)
           .map(witnessEndpoint)
           .filter(isSelected);
+        const roleOf = (name: string): NodeRole =>
+          members.some((each) => each.name === name) ? "control-plane" : "worker";
         return [
-          ...upgradeClientsFor(kubelets, await issueCredentials(cluster)),
-          ...upgradeClientsFor(witnesses, await issueCredentials(peer)),
+          ...upgradeClientsFor(kubelets, await issueCredentials(cluster), roleOf),
+          ...upgradeClientsFor(witnesses, await issueCredentials(peer), () => "witness"),
         ];
       },
       removedApis: (targetApis) =>
@@ -131,8 +134,14 @@ export function witnessEndpoint({ name, address }: { name: string; address: stri
   return { name, ...splitHostPort(address) };
 }
 
-function upgradeClientsFor(endpoints: Endpoint[], credentials: TlsCredentials): NodeSteps[] {
+function upgradeClientsFor(
+  endpoints: Endpoint[],
+  credentials: TlsCredentials,
+  roleOf: (name: string) => NodeRole,
+): NodeSteps[] {
   return endpoints.map((endpoint) =>
-    remoteSteps(endpoint.name, () => connectToUpgradeEndpoint(endpoint, credentials)),
+    remoteSteps({ name: endpoint.name, role: roleOf(endpoint.name) }, () =>
+      connectToUpgradeEndpoint(endpoint, credentials),
+    ),
   );
 }

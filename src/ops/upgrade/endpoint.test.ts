@@ -62,7 +62,9 @@ test("the inspection names a node that does not answer as unreachable, but not o
     t.after(() => server.close());
     const port = await listenOnFreePort(server);
     const endpoint = { name, host: "127.0.0.1", port };
-    clients.push(remoteSteps(name, () => connectToUpgradeEndpoint(endpoint, credentials)));
+    clients.push(
+      remoteSteps({ name, role: "worker" }, () => connectToUpgradeEndpoint(endpoint, credentials)),
+    );
   }
   const release = { version: "1.1.0", targetFor: () => assert.fail() };
   const { absent, unreachable } = await inspectNodes(emptyClusterView, clients, release, 0);
@@ -81,6 +83,23 @@ test("the endpoint of an IPv6 witness has a host without brackets", () => {
   });
 });
 
+test("a worker's response cannot claim another node's name or role", async () => {
+  const unused = () => assert.fail();
+  const steps = {
+    inspect: async () => factsOf("n1"),
+    stage: unused,
+    move: unused,
+    finish: unused,
+    reboot: unused,
+  };
+  const worker = remoteSteps({ name: "w1", role: "worker" }, async () => {
+    const [clientSide, serverSide] = duplexPair();
+    void serveStep(steps, serverSide, serverSide);
+    return clientSide;
+  });
+  assert.partialDeepStrictEqual(await worker.inspect(), { name: "w1", role: "worker" });
+});
+
 test("the stream carries packages, results and errors, and a broken stream is an error", async () => {
   const steps: NodeSteps = {
     inspect: async () => factsOf("n1"),
@@ -89,7 +108,7 @@ test("the stream carries packages, results and errors, and a broken stream is an
     finish: () => assert.fail(),
     reboot: () => assert.fail(),
   };
-  const remote = remoteSteps("n1", async () => {
+  const remote = remoteSteps(factsOf("n1"), async () => {
     const [clientSide, serverSide] = duplexPair();
     void serveStep(steps, serverSide, serverSide);
     return clientSide;
@@ -100,7 +119,7 @@ test("the stream carries packages, results and errors, and a broken stream is an
   await assert.rejects(remote.move({ id: "", to: "previous", timeoutMs: 1, isForced: false }), {
     message: "no",
   });
-  const broken = remoteSteps("n1", async () => {
+  const broken = remoteSteps(factsOf("n1"), async () => {
     const [clientSide, serverSide] = duplexPair();
     serverSide.once("data", () => clientSide.destroy(new Error("reset")));
     return clientSide;

@@ -9,7 +9,7 @@ import type { Duplex, Writable } from "node:stream";
 import * as v from "valibot";
 import { parseJson, tryParseJson, validate } from "#lib/base/validate.ts";
 import { encodeFacts, parseFacts } from "./facts-encoding.ts";
-import type { NodeSteps } from "./steps.ts";
+import type { NodeFacts, NodeSteps } from "./steps.ts";
 import { findingsSchema, moveSchema, releaseNameSchema } from "./steps.ts";
 
 const requestSchema = v.variant("step", [
@@ -25,8 +25,14 @@ type Response = v.InferOutput<typeof responseSchema>;
 
 const heartbeatMs = 2_000;
 
-/** Returns a client for another node's steps. Each step uses a new connection. */
-export function remoteSteps(name: string, connect: () => Promise<Duplex>): NodeSteps {
+/**
+ * Returns a client for another node's steps. Each step uses a new connection, which must authenticate the node `name`.
+ * The name and role that the node reports are ignored.
+ */
+export function remoteSteps(
+  { name, role }: Pick<NodeFacts, "name" | "role">,
+  connect: () => Promise<Duplex>,
+): NodeSteps {
   async function call(request: Request, content: AsyncIterable<Uint8Array> | [] = []): Promise<unknown> {
     const stream = await connect();
     const body = Readable.from(content).on("error", (error) => stream.destroy(error));
@@ -44,7 +50,11 @@ export function remoteSteps(name: string, connect: () => Promise<Duplex>): NodeS
     }
   }
   return {
-    inspect: async () => parseFacts(await call({ step: "inspect" }), `the response of ${name}`),
+    inspect: async () => ({
+      ...parseFacts(await call({ step: "inspect" }), `the response of ${name}`),
+      name,
+      role,
+    }),
     stage: async (release, content) => {
       const sizeBytes = content?.sizeBytes ?? 0;
       const findings = await call({ step: "stage", release, sizeBytes }, content?.read());
