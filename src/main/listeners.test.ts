@@ -35,7 +35,7 @@ const listeners: Record<string, { test: string } | { open: string }> = {
   "node/kubelet/stream/health.ts": { open: "the kubelet's health, on loopback by default" },
   "node/resource-managers/sockets.ts": { open: "Unix sockets, protected by file permissions" },
   "ops/images/push-receiver.ts": {
-    open: "loopback, during a load; only an image with the expected ID is taken",
+    open: "loopback, during a load; only for connections of root and of the engine's user",
   },
   "ops/service/pause-notice-process.ts": { open: "only says that the cluster is paused" },
   "ops/service/preflight.ts": { open: "tests whether a port is free" },

@@ -3,6 +3,8 @@ import { tmpdir } from "node:os";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
 import * as fc from "#lib/testing/fast-check.test-support.ts";
+import { needs } from "#lib/testing/needs.test-support.ts";
+import { run } from "#lib/host/subprocess.ts";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
 import { scanArchive } from "#node/kubelet/images/archive-file.ts";
 import { sha256 } from "#node/kubelet/images/docker-archive.ts";
@@ -100,3 +102,17 @@ test("an image that the engine did not name is not taken, and a blob must match 
     /another ID/,
   );
 });
+
+test(
+  "only root and the engine's user can push",
+  { skip: process.getuid?.() !== 0 && needs.root },
+  async () => {
+    await using receiver = new PushReceiver(new Map(), tmpdir(), 54_321);
+    const { port, pathname } = new URL(await repositoryUrlOf(receiver));
+    const script = `exec 3<>/dev/tcp/127.0.0.1/${port}
+    printf 'POST ${pathname}/blobs/uploads/ HTTP/1.0\\r\\n\\r\\n' >&3; read -r _ status _ <&3; echo $status`;
+    const statusFor = (uid: number): Promise<string> =>
+      run("setpriv", [`--reuid=${uid}`, "bash", "--norc", "-c", script]);
+    assert.deepEqual(await Promise.all([0, 54_321, 54_322].map(statusFor)), ["202\n", "202\n", "403\n"]);
+  },
+);

@@ -41,7 +41,7 @@ export async function withExportedImage<T>(
   const sizes = new Map([...known].map(([digest, { size }]) => [digest, size]));
   // /tmp may be in memory.
   const directory = process.env["TMPDIR"] ?? (isOnReadOnlyMount("/var/tmp") ? "/tmp" : "/var/tmp");
-  await using receiver = new PushReceiver(sizes, directory);
+  await using receiver = new PushReceiver(sizes, directory, image.engine.user?.uid);
   let exported: ExportedImage;
   try {
     const output = await pushImage(image, await receiver.listen());

@@ -2,21 +2,22 @@
  * Receives one image by the push protocol of the OCI Distribution Specification. A push is the only export in which an
  * engine asks before it sends each layer, so the layers that the cluster has are not even read.
  *
- * The receiver listens on loopback, where any local user can reach it. The caller must therefore check the digest of
- * what it takes from here.
+ * The receiver listens on loopback, and its address is in the list of processes. It therefore serves only connections of
+ * root and of the engine's user.
  */
 import { createHash, hash, randomBytes } from "node:crypto";
 import type { Hash } from "node:crypto";
 import { once } from "node:events";
 import type { FileHandle } from "node:fs/promises";
 import type { IncomingMessage, OutgoingHttpHeaders } from "node:http";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import { buffer } from "node:stream/consumers";
 import type { Descriptor } from "#kube/contracts/shared-images.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { createHttpServer } from "#lib/http/builtin.ts";
 import { maxDocumentBytes } from "#node/kubelet/image-sharing/manifests.ts";
 import { openUnlinkedFile } from "./archive-input.ts";
+import { peerUidOf } from "./socket-owner.ts";
 
 export interface ReceivedBlob {
   size: number;
@@ -44,6 +45,8 @@ export class PushReceiver implements AsyncDisposable {
   readonly #uploads: Upload[] = [];
   readonly #knownSizes: ReadonlyMap<string, number>;
   readonly #directory: string;
+  readonly #engineUid: number | undefined;
+  readonly #peerUids = new WeakMap<Socket, Promise<number | undefined>>();
   readonly #server = createHttpServer({ requestTimeout: 0 }, (request, response) => {
     const reply = ([status, headers, message]: Reply) =>
       response
@@ -59,8 +62,10 @@ export class PushReceiver implements AsyncDisposable {
   /**
    * @param knownSizes the blobs that the engine can skip, by digest.
    * @param directory where the received blobs are kept, in files without names.
+   * @param engineUid the user besides root who may push.
    */
-  constructor(knownSizes: ReadonlyMap<string, number>, directory: string) {
+  constructor(knownSizes: ReadonlyMap<string, number>, directory: string, engineUid = process.geteuid?.()) {
+    this.#engineUid = engineUid;
     this.#knownSizes = knownSizes;
     this.#directory = directory;
   }
@@ -81,6 +86,9 @@ export class PushReceiver implements AsyncDisposable {
   }
 
   async #handle(request: IncomingMessage): Promise<Reply> {
+    const uid = await this.#peerUids.getOrInsertComputed(request.socket, peerUidOf);
+    if (uid === undefined || (uid !== 0 && uid !== this.#engineUid))
+      return [403, { connection: "close" }, "the connection belongs to another user"];
     const { pathname, searchParams } = new URL(`http://localhost${request.url}`);
     if (pathname === "/v2/") return [200, { "docker-distribution-api-version": "registry/2.0" }];
     const [, repository, kind, name = ""] =
