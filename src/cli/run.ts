@@ -3,6 +3,7 @@ import { Command, CommanderError } from "commander";
 import { hasCode, toError } from "#lib/base/errors.ts";
 import { describeFailure } from "./shared/failures.ts";
 import { interruptionOf } from "./shared/interruptions.ts";
+import { writeError, writeOutput } from "./shared/terminal.ts";
 
 /**
  * The commands that a member of the `trivet` group runs without sudo. Members can become root, but stopping or deleting
@@ -15,6 +16,7 @@ export function rootCommand(): Command {
   return new Command("trivet")
     .description("A lean Kubernetes with automatic high availability")
     .showHelpAfterError("(run the command with --help for usage)")
+    .configureOutput({ writeOut: writeOutput, writeErr: writeError })
     .exitOverride()
     .enablePositionalOptions();
 }
@@ -24,8 +26,8 @@ export async function runProgram(program: Command, args: string[]): Promise<void
   let path = "";
   const report = (error: unknown): void => {
     const { message, exitCode } = describeFailure(error, `trivet ${path}`.trim());
-    process.stderr.write(`trivet: ${message}\n`);
-    if (process.env["TRIVET_DEBUG"] !== undefined) process.stderr.write(`${toError(error).stack}\n`);
+    writeError(`trivet: ${message}\n`);
+    if (process.env["TRIVET_DEBUG"] !== undefined) writeError(`${toError(error).stack}\n`);
     process.exitCode = exitCode;
   };
   const exitWith = (error: unknown): never => {
@@ -67,7 +69,7 @@ function explainInterruption(message: string): void {
   process.on("SIGINT", function onInterrupt() {
     // Another listener cleans up first, and then exits or raises the signal again.
     if (process.listenerCount("SIGINT") > 1) return;
-    process.stderr.write(`\ntrivet: interrupted: ${message}\n`);
+    writeError(`\ntrivet: interrupted: ${message}\n`);
     // A shell stops its script only if the command dies of the signal.
     process.off("SIGINT", onInterrupt).kill(process.pid, "SIGINT");
   });

@@ -6,10 +6,11 @@
 import { rootCommand, runProgram } from "#cli/run.ts";
 import { addTestClusterCommand } from "#cli/tools/commands.ts";
 import { Progress } from "#lib/async/progress.ts";
+import { writeError, writeOutput } from "#cli/shared/terminal.ts";
 
 const program = rootCommand();
 addTestClusterCommand(program, {
-  progress: new Progress((text) => process.stderr.write(text), performance.now.bind(performance)),
-  print: (text) => process.stdout.write(`${text}\n`),
+  progress: new Progress(writeError, performance.now.bind(performance)),
+  print: (text) => writeOutput(`${text}\n`),
 });
 await runProgram(program, ["test-cluster", ...process.argv.slice(2)]);

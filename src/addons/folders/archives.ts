@@ -5,6 +5,7 @@
 import { hash } from "node:crypto";
 import { open } from "node:fs/promises";
 import { readFolderRecord, writeFolderRecord } from "#cluster/state/folder-records.ts";
+import { escapeControls } from "#lib/base/control-characters.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { importArchive, listImages } from "#ops/images/images.ts";
 import type { FileProblem } from "./watcher.ts";
@@ -24,7 +25,7 @@ export async function importArchives(dataDir: string, paths: readonly string[]):
     try {
       const present = new Set((await listImages(dataDir)).map(({ name }) => name));
       if (record[fingerprint]?.every((name) => present.has(name))) continue;
-      const warn = (text: string): void => void process.stderr.write(`${path}: ${text}\n`);
+      const warn = (text: string): void => void process.stderr.write(escapeControls(`${path}: ${text}\n`));
       const names = await importArchive(dataDir, path, { name: undefined, title: "the file", warn });
       record[fingerprint] = names;
       // An archive that has left the folder must be imported again when it returns, if this one has replaced its image.

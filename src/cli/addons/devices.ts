@@ -77,16 +77,14 @@ function findOne({ devices, unchecked }: DeviceInventory, path: string): NodeDev
 }
 
 function deviceTable(devices: readonly NodeDevice[]): string[] {
-  const rows = devices.map(({ node, path, usb, description, declaration, pods, problem }) =>
-    [
-      node,
-      path,
-      usb ? [usb.vendor, usb.product, usb.serial].filter(Boolean).join(":") : "-",
-      description ?? "-",
-      declaration === undefined ? "-" : hostDevicePrefix + declaration,
-      [pods.join(","), problem && `(${problem})`].filter(Boolean).join(" ") || "-",
-    ].map((cell) => printable([cell])),
-  );
+  const rows = devices.map(({ node, path, usb, description, declaration, pods, problem }) => [
+    node,
+    path,
+    usb ? [usb.vendor, usb.product, usb.serial].filter(Boolean).join(":") : "-",
+    description ?? "-",
+    declaration === undefined ? "-" : hostDevicePrefix + declaration,
+    [pods.join(","), problem && `(${problem})`].filter(Boolean).join(" ") || "-",
+  ]);
   return table(["NODE", "PATH", "USB", "DESCRIPTION", "RESOURCE", "USED BY"], rows).split("\n");
 }
 

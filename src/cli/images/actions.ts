@@ -19,6 +19,7 @@ import type { CommandContext } from "../shared/context.ts";
 import { runInForeground } from "../shared/foreground.ts";
 import { json } from "../shared/output.ts";
 import { describeOutcome, describeOverview } from "./format.ts";
+import { writeError } from "../shared/terminal.ts";
 
 interface Flags {
   dataDir: string;
@@ -104,7 +105,7 @@ export async function importAndShare(
   const names = await importArchive(dataDir, path, { name: customNames, title, warn });
   for (const name of names) context.print(`imported ${name}`);
   for (const outcome of await shareLocalImages(dataDir, local ? [] : names, path))
-    process.stderr.write(`${describeOutcome(outcome)}\n`);
+    writeError(`${describeOutcome(outcome)}\n`);
   if (!restart) return;
   const { restartWorkloads } = await import("#ops/images/restart.ts");
   for (const workload of await restartWorkloads(dataDir, names, { timeoutMs: timeout * 1000, warn }))
@@ -112,7 +113,7 @@ export async function importAndShare(
 }
 
 export function warn(text: string): void {
-  process.stderr.write(`warning: ${text}\n`);
+  writeError(`warning: ${text}\n`);
 }
 
 /** Sets the defaults through the environment, because ctr rejects `-n` after `--namespace`. */

@@ -12,6 +12,7 @@ import { listKnownLayers } from "#ops/images/known-layers.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { importAndShare, requireImportable, warn } from "./actions.ts";
 import type { ImportFlags } from "./actions.ts";
+import { writeError, writeOutput } from "../shared/terminal.ts";
 
 type LoadFlags = Pick<ImportFlags, "restart" | "timeout"> & { from?: EngineName };
 
@@ -62,8 +63,8 @@ export async function loadIntoLab(
       ];
       const argv = [...images("import"), ...flags];
       const { code, stdout, stderr } = await lab.run(node.name, argv, { input, timeoutMs: Infinity });
-      process.stdout.write(stdout);
-      process.stderr.write(stderr.replace(/[^\n]$/, "$&\n"));
+      writeOutput(stdout);
+      writeError(stderr.replace(/[^\n]$/, "$&\n"));
       if (code !== 0) process.exitCode = 1;
     },
   });
@@ -73,7 +74,7 @@ async function load(name: string, from: EngineName | undefined, node: ImportingN
   const [[image, ...older], layers] = await Promise.all([findBuiltImages(name, from), node.listLayers()]);
   for (const { engine } of older) warn(`ignored an older image with this name in ${titleOf(engine)}`);
   await withExportedImage(image, layers, ({ archive, summary }) => {
-    process.stderr.write(`loading ${name} from ${titleOf(image.engine)}: ${summary}\n`);
+    writeError(`loading ${name} from ${titleOf(image.engine)}: ${summary}\n`);
     return node.import(archive, image.names);
   });
 }

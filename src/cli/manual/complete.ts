@@ -8,6 +8,7 @@ import { tools } from "#release/tools/origins.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { toolDataDir } from "../shared/flags.ts";
 import { findCompletions, toCobraFormat } from "./candidates.ts";
+import { writeOutput } from "../shared/terminal.ts";
 
 const timeoutMs = 10_000;
 
@@ -22,7 +23,7 @@ export async function completeCommand(
     const path = (await import("#release/tools/locations.ts")).findTool(context.launcher, tool);
     const env = (await import("../tools/kubectl.ts")).toolEnvironment();
     if (path !== undefined)
-      process.stdout.write(executeSync(path, ["__complete", ...rest], { baseEnv: env, timeoutMs }).stdout);
+      writeOutput(executeSync(path, ["__complete", ...rest], { baseEnv: env, timeoutMs }).stdout);
     return;
   }
   const completions = findCompletions(program, words);

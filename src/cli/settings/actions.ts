@@ -26,7 +26,7 @@ export async function listCommand(
     default: each.default,
     description: each.description,
   }));
-  const rows = settings.map((each) => Object.values(each).map((cell) => printable([cell])));
+  const rows = settings.map((each) => Object.values(each));
   context.print(
     format === "json" ? json({ settings }) : table(["NAME", "VALUE", "DEFAULT", "DESCRIPTION"], rows),
   );

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { printable, table } from "./output.ts";
 
-test("printable replaces control characters except tabs", () => {
-  assert.equal(printable(["a\u001b[2J\r", "\tb"]), "a�[2J�\n\tb");
+test("printable escapes control characters except tabs", () => {
+  assert.equal(printable(["a\u001b[2J\r", "\tb"]), "a\\u001b[2J\\u000d\n\tb");
 });
 
 test("a table is as wide as its longest cells, without trailing spaces", () => {

@@ -1,11 +1,13 @@
 /** Formats results for a terminal. Performs no I/O. */
+import { escapeControls } from "#lib/base/control-characters.ts";
 
 export function json(value: unknown): string {
   return JSON.stringify(value, undefined, 2);
 }
 
-/** Aligns the columns on the left. Lines have no trailing spaces. */
-export function table(header: string[], rows: string[][], gap = "  "): string {
+/** Aligns the columns on the left. Lines have no trailing spaces, and each row is one line. */
+export function table(header: string[], cells: string[][], gap = "  "): string {
+  const rows = cells.map((row) => row.map(oneLine));
   const widths = header.map((title, column) =>
     Math.max(title.length, ...rows.map((row) => (row[column] ?? "").length)),
   );
@@ -19,7 +21,11 @@ export function table(header: string[], rows: string[][], gap = "  "): string {
     .join("\n");
 }
 
-/** Joins lines of untrusted text. Replaces control characters, to prevent terminal escape injection. */
+/** Joins lines, and escapes the line breaks within each, so that untrusted text cannot forge a line. */
 export function printable(lines: readonly string[]): string {
-  return lines.map((line) => line.replaceAll(/(?!\t)\p{Cc}/gu, "�")).join("\n");
+  return lines.map(oneLine).join("\n");
+}
+
+function oneLine(text: string): string {
+  return escapeControls(text).replaceAll("\n", "\\n");
 }

@@ -97,6 +97,6 @@ test("the member table marks the leader, witnesses, and voters that are not repl
 test("at most eight problems are printed, without control characters", () => {
   const problem = { severity: "failure", title: "fails", cause: "\u001b[2J", nextStep: "Fix it." } as const;
   const lines = reportLines({ ...healthy, problems: Array.from({ length: 11 }, () => problem) });
-  assert.equal(lines.filter((line) => line === "  fails: �[2J").length, 8);
+  assert.equal(lines.filter((line) => line === "  fails: \\u001b[2J").length, 8);
   assert.match(lines.at(-1)!, /and 3 more/);
 });

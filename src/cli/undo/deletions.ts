@@ -35,7 +35,7 @@ export async function listDeletions(
     .map(({ time, namespace, object, dependents, revision }) => [
       "backup" in history ? "after backup" : formatAgo(Date.parse(time), nowMs),
       namespace,
-      printable([object]),
+      object,
       dependents === 0 ? "" : formatCount(dependents, "object"),
       "backup" in history ? "" : String(revision),
     ]);

@@ -53,15 +53,13 @@ export async function listCommand(context: CommandContext, flags: Flags): Promis
   const users = await listUsers(flags.dataDir);
   if (flags.format === "json") return context.print(json({ users }));
   if (users.length === 0) return context.print('the cluster has no users: see "trivet users add --help"');
-  const rows = users.map((user) =>
-    [
-      user.name,
-      user.role,
-      user.namespace ?? "(all)",
-      wholeSeconds(user.createdAt),
-      hasExpired(user, Date.now()) ? "expired" : wholeSeconds(user.expiresAt ?? "never"),
-    ].map((cell) => printable([cell])),
-  );
+  const rows = users.map((user) => [
+    user.name,
+    user.role,
+    user.namespace ?? "(all)",
+    wholeSeconds(user.createdAt),
+    hasExpired(user, Date.now()) ? "expired" : wholeSeconds(user.expiresAt ?? "never"),
+  ]);
   context.print(table(["NAME", "ROLE", "NAMESPACE", "CREATED", "EXPIRES"], rows));
 }
 

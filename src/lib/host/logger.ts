@@ -1,6 +1,7 @@
 /** Creates the node's logger, which writes one JSON line per entry to standard output and summarizes repeats. */
 import { pino } from "pino";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { escapeControls } from "#lib/base/control-characters.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { SummarizingLogger } from "#lib/base/summarizing-logger.ts";
@@ -20,6 +21,8 @@ export function createLogger(component: string): Logger {
     {
       level: process.env["TRIVET_LOG_LEVEL"] ?? "info",
       base: { component },
+      // JSON leaves the C1 control characters unescaped, and administrators read the log on a terminal.
+      hooks: { streamWrite: escapeControls },
       timestamp: pino.stdTimeFunctions.isoTime,
     },
     destination,

@@ -7,6 +7,7 @@ import { join, resolve } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { gzipSync } from "node:zlib";
 import { pack } from "tar-stream";
+import { escapeControls } from "#lib/base/control-characters.ts";
 import { errorMessage, hasCode } from "#lib/base/errors.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import { createClient } from "#kube/client/client.ts";
@@ -50,7 +51,7 @@ export async function writeSupportBundle(
   await context.progress.step("collecting diagnostics", async (report) => {
     await Promise.all(
       Object.entries(collectors).map(async ([file, collect]) => {
-        files.set(file, await collectOne(collect));
+        files.set(file, escapeControls(await collectOne(collect)));
         report(file);
       }),
     );
