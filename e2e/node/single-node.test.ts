@@ -35,6 +35,7 @@ import {
   waitFor,
 } from "../harness/harness.ts";
 import { checkHardening } from "./hardening.ts";
+import { checkOtherUser } from "./other-user.ts";
 import { checkStandardContainerd } from "./standard-containerd.ts";
 import { checkMonitoring } from "../harness/monitoring.ts";
 import { checkSingleSignOn } from "../api/oidc/single-sign-on.ts";
@@ -627,6 +628,9 @@ describe("one node", { skip }, () => {
     await kubectl.ok(["exec", "ticking", "--", "true"]);
     await kubectl.ok(["delete", "pod", "ticking", "--wait=false"]);
   });
+
+  test("another user can write nothing that the node has created, and read only public files", () =>
+    checkOtherUser(dataDir));
 
   test("containerd has its standard paths", (t) => checkStandardContainerd(t, kubectl, dataDir));
 

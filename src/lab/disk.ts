@@ -22,7 +22,7 @@ export async function mountDisk(lab: LabState, host: HostState, path: string): P
   if (lab.diskSizeMiB === undefined || (await isMounted(path))) return;
   const image = imageOf(lab, host);
   if (!existsSync(image)) {
-    await mkdir(join(lab.dir, "disks"), { recursive: true });
+    await mkdir(join(lab.dir, "disks"), { recursive: true, mode: 0o700 });
     await run("truncate", ["-s", `${lab.diskSizeMiB}M`, image]);
     // Reserve no blocks for root, because all of the lab's processes run as root.
     await run("mkfs.ext4", ["-q", "-m", "0", image]);

@@ -5,11 +5,21 @@
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { closeDirectory, ensurePrivateDirectory } from "#lib/host/private-directory.ts";
 
 export const stateName = "lab.json";
 export const locksName = "lab.locks";
 const contents = ["hosts", "disks", "logs", "snapshots", "switch.log", "switch.sock", "watchdog.log"];
 const stateFiles = [locksName, "lab.lock", `${stateName}.new`, stateName];
+
+export function createLabDirectory(dir: string): void {
+  ensurePrivateDirectory(dir, isLabEntry);
+}
+
+/** Closes the lab's files to other users, because they include the cluster's keys. */
+export function closeLabDirectory(dir: string): void {
+  closeDirectory(dir, isLabEntry);
+}
 
 /** Throws if a new lab would take over, and later delete, a file that already exists. */
 export function requireUnusedNames(dir: string): void {
@@ -22,4 +32,8 @@ export function requireUnusedNames(dir: string): void {
 export async function removeLabFiles(dir: string): Promise<void> {
   for (const name of [...contents, ...stateFiles])
     await rm(join(dir, name), { recursive: true, force: true });
+}
+
+function isLabEntry(name: string): boolean {
+  return contents.includes(name) || stateFiles.includes(name);
 }

@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { hasCode } from "#lib/base/errors.ts";
 import { flock } from "#lib/host/flock.ts";
 import type { LockMode } from "#lib/host/flock.ts";
-import { locksName, stateName } from "./lab-directory.ts";
+import { createLabDirectory, locksName, stateName } from "./lab-directory.ts";
 import { namedLabsDir } from "./names.ts";
 
 export function removedLabError(dir: string): Error {
@@ -22,7 +22,7 @@ export function lockPause(dir: string): Promise<AsyncDisposable> {
 /** Exclusive while a lab is created or removed, and shared while it is changed. An exclusive lock creates `dir`. */
 export async function lockLab(dir: string, mode: LockMode): Promise<AsyncDisposable> {
   for (;;) {
-    if (mode === "exclusive") mkdirSync(dir, { recursive: true, mode: 0o755 });
+    if (mode === "exclusive") createLabDirectory(dir);
     const lock = await flock(dir, { mode, isDirectory: true }).catch((error: unknown) => {
       throw hasCode(error, "ENOENT") ? removedLabError(dir) : error;
     });

@@ -8,7 +8,7 @@ import * as v from "valibot";
 import { parseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 
-import { stateName } from "./lab-directory.ts";
+import { closeLabDirectory, stateName } from "./lab-directory.ts";
 import { lockState, removedLabError } from "./locks.ts";
 import { labCommand } from "./names.ts";
 
@@ -115,7 +115,9 @@ export type LabState = v.InferOutput<typeof labState>;
 export async function loadState(dir: string): Promise<LabState | undefined> {
   const path = join(dir, stateName);
   const text = readIfExists(path);
-  return text === undefined ? undefined : parseJson(labState, text, path);
+  if (text === undefined) return undefined;
+  closeLabDirectory(dir);
+  return parseJson(labState, text, path);
 }
 
 /** Like `loadState`, for a lab that existed when the command started. */
@@ -138,7 +140,7 @@ export function pausedMessage({ dir, restoring }: LabState): string {
 
 export async function saveState(state: LabState): Promise<void> {
   const text = `${JSON.stringify(state, null, 2)}\n`;
-  await writeFileAtomic(join(state.dir, stateName), text, { mode: 0o644, directoryMode: 0o755 });
+  await writeFileAtomic(join(state.dir, stateName), text);
 }
 
 /**

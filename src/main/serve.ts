@@ -24,7 +24,7 @@ import { isShuttingDown } from "#lib/host/processes.ts";
 import { createCluster } from "#cluster/membership/join.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { ensurePrivateDirectory, isWritableByOthers } from "#cluster/state/private-directory.ts";
+import { protectDataDirectory } from "#ops/reset/data-directory.ts";
 import { hostname } from "node:os";
 import { inPrimaryFamily } from "#cluster/state/ranges.ts";
 import { Lifecycle } from "#lib/async/lifecycle.ts";
@@ -55,7 +55,7 @@ export async function serve(options: ServeOptions): Promise<void> {
     );
   const usesHost = components === "all" && (storedIdentity === undefined || needsHost(storedIdentity));
   if (usesHost) requireFreeHost(options.dataDir);
-  ensurePrivateDirectory(options.dataDir);
+  protectDataDirectory(options.dataDir);
   if (findNode(options.dataDir) !== undefined)
     throw new Error(`a node is already running in ${options.dataDir}: stop it with "trivet stop"`);
   if (isPaused(options.dataDir))
@@ -68,8 +68,6 @@ export async function serve(options: ServeOptions): Promise<void> {
     // A node must start on a full disk too. While it runs, its containerd keeps other nodes out.
     logger.warn("failed to record this node as the host's owner", { error: String(error) });
   }
-  if (isWritableByOthers(options.dataDir))
-    logger.warn(`other users can replace the node's files: run "chmod go-w ${options.dataDir}"`);
   if (storedIdentity === undefined) await createFirstNode(options, components === "api");
   const migrations = openNodeMigrations(options.dataDir, logger);
   let found = readIdentity(options.dataDir)!;

@@ -1,8 +1,9 @@
 /** Lists the files of an image or manifest folder. One unreadable entry does not hide the others. */
 import type { Stats } from "node:fs";
-import { readdir, stat } from "node:fs/promises";
+import { lstat, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
+import { isRootOnly, requireRootOnlyAsync } from "#lib/host/root-only.ts";
 
 export interface Listing {
   /** The stamp of each file by path, in name order. */
@@ -11,13 +12,19 @@ export interface Listing {
   problems: Map<string, string>;
 }
 
-/** Follows links and subdirectories. Omits hidden files, and a file NAME if NAME.skip exists. */
+/**
+ * Follows links and subdirectories. Omits hidden files, and a file NAME if NAME.skip exists. A path that another user
+ * can write is a problem.
+ */
 export async function scanFolder(folder: string | undefined): Promise<Listing> {
   const listing: Listing = { files: new Map(), problems: new Map() };
   const visited = new Set<string>();
   async function visit(path: string): Promise<void> {
     try {
-      const stats = await stat(path);
+      const entry = await lstat(path);
+      // The way to an entry has been checked with its directory.
+      if (path === folder || entry.isSymbolicLink() || !isRootOnly(entry)) await requireRootOnlyAsync(path);
+      const stats = entry.isSymbolicLink() ? await stat(path) : entry;
       if (stats.isFile()) return void listing.files.set(path, stampOf(stats));
       const id = `${stats.dev}:${stats.ino}`;
       if (visited.has(id)) return;

@@ -6,6 +6,7 @@ import { ConfigFileError } from "#kube/config-file/input-file.ts";
 import type { ConfigReloader, ReloaderOptions } from "#kube/config-file/reloader.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { errorMessage, hasCode } from "#lib/base/errors.ts";
+import { requireRootOnlyIfCreated } from "#lib/host/root-only.ts";
 import { Auditor } from "./auditor.ts";
 import { findAuthors } from "./authors.ts";
 import type { Author } from "./authors.ts";
@@ -94,6 +95,8 @@ export function checkLogPath(path: string): void {
   try {
     if (path !== "-" && statSync(path, { throwIfNoEntry: false })?.isDirectory() === true)
       throw new Error("the path is a directory");
+    // On Ubuntu, the group syslog can write /var/log.
+    if (path !== "-" && !path.startsWith("/dev/")) requireRootOnlyIfCreated(path, { groups: true });
   } catch (cause) {
     throw new ConfigFileError(`cannot write the audit log to ${path}: ${errorMessage(cause)}`, cause);
   }

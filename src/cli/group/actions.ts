@@ -1,6 +1,7 @@
 /** Implements `trivet group`, and enables the group for a new node. */
 import { runBestEffort } from "#lib/async/progress.ts";
 import { executeSync } from "#lib/host/subprocess.ts";
+import { groupMemberNames } from "#ops/admin-client/home-files.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import {
   disableGroup,
@@ -10,12 +11,11 @@ import {
   trivetGroup,
 } from "#release/tools/group.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { printable } from "../shared/output.ts";
 
-export function enableCommand(context: CommandContext): void {
+export async function enableCommand(context: CommandContext): Promise<void> {
   requireRoot("group enable");
   enableGroup(context.launcher);
-  context.print(describeAccess());
+  context.print(await describeAccess());
 }
 
 export function disableCommand(context: CommandContext): void {
@@ -30,7 +30,7 @@ export function disableCommand(context: CommandContext): void {
 /** Never call this for an existing node: its host may have a group of this name for another reason. */
 export async function enableForNewNode({ launcher, progress }: CommandContext): Promise<void> {
   const report = (line: string): void => progress.line(`  ${line}`);
-  await runBestEffort(`enabling the group ${trivetGroup}`, report, () => {
+  await runBestEffort(`enabling the group ${trivetGroup}`, report, async () => {
     if (isGroupEnabled() || groupBlocker() !== undefined) return;
     if (lookUp("passwd") !== undefined)
       return report(
@@ -38,16 +38,17 @@ export async function enableForNewNode({ launcher, progress }: CommandContext): 
       );
     const isExisting = lookUp("group") !== undefined;
     enableGroup(launcher);
-    if (isExisting) report(`note: ${describeAccess()} To withdraw the access, run "trivet group disable".`);
+    if (isExisting)
+      report(`note: ${await describeAccess()} To withdraw the access, run "trivet group disable".`);
   });
 }
 
-function describeAccess(): string {
-  const members = lookUp("group")?.split(":")[3]?.trim().replaceAll(",", ", ");
+async function describeAccess(): Promise<string> {
+  const members = (await groupMemberNames([trivetGroup])).join(", ");
   const detail = members
     ? `The members are ${members}.`
     : `Add one with "sudo usermod -aG ${trivetGroup} USER".`;
-  return printable([`Members of the group ${trivetGroup} have root access through Trivet. ${detail}`]);
+  return `Members of the group ${trivetGroup} have root access through Trivet. ${detail}`;
 }
 
 function lookUp(database: "passwd" | "group"): string | undefined {

@@ -6,8 +6,10 @@ import type { HostStatus } from "#lab/lab.ts";
 import { formatPublishedPort } from "#lab/published-ports.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { table } from "../shared/output.ts";
+import { requireLabRoot } from "./selection.ts";
 
 export async function labListCommand(context: CommandContext, format: string): Promise<void> {
+  requireLabRoot();
   const labs = Array.from(await loadLabs(), ([name, lab]) => {
     const hosts = new Lab(lab).status();
     return {

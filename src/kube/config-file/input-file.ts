@@ -6,6 +6,8 @@ import { readFileSync, statSync } from "node:fs";
 import type { Stats } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { errorMessage, FatalError, hasCode } from "#lib/base/errors.ts";
+import { requireRootOnly, requireRootOnlyAsync } from "#lib/host/root-only.ts";
+import type { Trust } from "#lib/host/root-only.ts";
 
 export interface ConfigFile {
   path: string;
@@ -23,7 +25,7 @@ export class ConfigFileError extends FatalError {
 export function readConfigFile(path: string): ConfigFile {
   try {
     if (statSync(path, { throwIfNoEntry: false })?.isFIFO()) throw new Error(`${path} is not a file`);
-    return { path, text: readInput(path) };
+    return { path, text: readInput(path, {}) };
   } catch (cause) {
     throw new ConfigFileError(errorMessage(cause), cause);
   }
@@ -36,6 +38,7 @@ export async function rereadConfigFile(path: string): Promise<ConfigFile> {
   });
   if (stats?.isFIFO()) throw new Error(`${path} is not a file`);
   checkInput(path, stats ?? undefined);
+  if (path !== "/dev/null") await requireRootOnlyAsync(path);
   return { path, text: decodeText(await readFile(path)) };
 }
 
@@ -46,8 +49,9 @@ export class MissingFileError extends Error {
 }
 
 /** Reads a file or pipe as UTF-8, or as UTF-16 if it has a byte order mark. */
-export function readInput(path: string): string {
+export function readInput(path: string, trust: Trust = { invoker: true }): string {
   checkInput(path, statSync(path, { throwIfNoEntry: false }));
+  if (path !== "/dev/null") requireRootOnly(path, trust);
   return decodeText(readFileSync(path));
 }
 
@@ -56,7 +60,6 @@ function checkInput(path: string, stats: Stats | undefined): void {
   if (path === "/dev/null") return;
   if (!(stats.isFile() || stats.isFIFO())) throw new Error(`${path} is not a file`);
   if (stats.size > sizeBytesMax) throw new Error(`${path} is larger than 1 MiB: is it the right file?`);
-  if ((stats.mode & 0o002) !== 0) throw new Error(`${path} is world-writable: run "chmod o-w ${path}"`);
 }
 
 function decodeText(bytes: Buffer): string {

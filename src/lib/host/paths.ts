@@ -8,6 +8,7 @@ import { hasCode } from "#lib/base/errors.ts";
 import { shellWord } from "#lib/base/shell.ts";
 
 export const defaultDataDir = "/var/lib/trivet";
+export const credentialProviderDir = "/etc/trivet/credential-providers";
 
 export const systemDirectories = [
   "/usr/local/sbin",

@@ -49,7 +49,7 @@ export function applyArgumentFiles(dataDir: string, warn: (text: string) => void
       `warning: the argument file ${JSON.stringify(name)} has no effect: see "trivet up --help" for the settings`,
     );
   // Scripts append to the file, so the last line counts.
-  const line = readInput(haConfPath)
+  const line = readInput(haConfPath, { groups: true })
     .match(/^[ \t]*[^\s#].*/gm)
     ?.at(-1)
     ?.trim();

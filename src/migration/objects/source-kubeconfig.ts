@@ -56,7 +56,7 @@ const execCredential = v.object({
 
 export function readSourceKubeconfig({ path, context }: KubeconfigChoice): SourceAccess {
   try {
-    return parse(readInput(path).replaceAll(/\r\n?/g, "\n"), path, context);
+    return parse(readInput(path, { invoker: true, groups: true }).replaceAll(/\r\n?/g, "\n"), path, context);
   } catch (cause) {
     throw new KubeconfigError(`failed to read the source's kubeconfig: ${errorMessage(cause)}`, { cause });
   }

@@ -36,10 +36,23 @@ export function invokingAccount(environment = process.env): Account | undefined 
 
 /** Ignores groups and members that do not exist. */
 export async function groupMembers(groups: string[]): Promise<Account[]> {
-  const lookUp = async (database: string, keys: string[]): Promise<string[]> =>
-    (await execute("getent", [database, "--", ...keys], { timeoutMs })).stdout.match(/.+/g) ?? [];
-  const names = (await lookUp("group", groups)).flatMap((line) => line.split(":")[3]?.match(/[^,]+/g) ?? []);
+  const names = await groupMemberNames(groups);
   return names.length === 0 ? [] : (await lookUp("passwd", names)).map(parseAccount);
+}
+
+/** Includes the users whose primary group it is, whom the group's entry does not list. */
+export async function groupMemberNames(groups: string[]): Promise<string[]> {
+  const entries = (await lookUp("group", groups)).map((line) => line.split(":"));
+  if (entries.length === 0) return [];
+  const listed = entries.flatMap(([, , , members]) => members?.match(/[^,]+/g) ?? []);
+  const primary = (await lookUp("passwd", []))
+    .map((line) => line.split(":"))
+    .flatMap(([name = "", , , gid]) => (entries.some((entry) => entry[2] === gid) ? name : []));
+  return [...new Set([...listed, ...primary])];
+}
+
+async function lookUp(database: "passwd" | "group", keys: string[]): Promise<string[]> {
+  return (await execute("getent", [database, "--", ...keys], { timeoutMs })).stdout.match(/.+/g) ?? [];
 }
 
 /** On a node of `trivet lab`, such a home belongs to the real machine, which may run a cluster of its own. */

@@ -16,11 +16,11 @@ import { tryParseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import { kubeconfigPath } from "#lib/host/paths.ts";
 import { isGroupEnabled, trivetGroup } from "#release/tools/group.ts";
+import { administratorGroups } from "#lib/host/administrators.ts";
 import { groupMembers, isSharedWithLab, ownAccount, readAs, readLimitBytes, writeAs } from "./home-files.ts";
 import type { Account } from "./home-files.ts";
 
 const ownersSchema = v.array(v.object({ uid: v.number(), gid: v.number(), home: v.string() }));
-const administratorGroups = ["sudo", "wheel", "microk8s"];
 const fileNames = ["config", "trivet.config", "trivet-group.config", "microk8s.config"];
 
 type Field = "certificate-authority" | "client-certificate" | "client-key";
@@ -34,7 +34,7 @@ export async function refreshKubeconfigs(
   const ownersPath = pkiPath(dataDir, "kubeconfig-owners.json");
   const stored = readIfExists(ownersPath) ?? "[]";
   const candidates = [...(tryParseJson(ownersSchema, stored) ?? []), ...users];
-  const groups = [...administratorGroups, ...(isGroupEnabled() ? [trivetGroup] : [])];
+  const groups = [...administratorGroups, "microk8s", ...(isGroupEnabled() ? [trivetGroup] : [])];
   const accounts = [ownAccount(), ...(await groupMembers(groups)), ...candidates];
   const owners: Account[] = [];
   const paths: string[] = [];

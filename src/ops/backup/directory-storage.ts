@@ -10,7 +10,8 @@ import { getSystemErrorMessage } from "node:util";
 import { hasCode, toError } from "#lib/base/errors.ts";
 import { flushPath } from "#lib/host/flush.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
-import { withPinnedDirectory, isTrustedUid } from "./pinned-directory.ts";
+import { isTrustedUid } from "#lib/host/root-only.ts";
+import { withPinnedDirectory } from "./pinned-directory.ts";
 import type { Content, Storage, StoredFile } from "./storage.ts";
 
 /** This much space is left free on the datastore's disk, so that a backup never stops the cluster's writes. */

@@ -5,6 +5,7 @@
 import { closeSync, constants, lstatSync, mkdirSync, openSync, readlinkSync, statSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import { hasCode } from "#lib/base/errors.ts";
+import { isTrustedUid, protectsEntries } from "#lib/host/root-only.ts";
 
 const maxSymlinks = 40;
 
@@ -34,7 +35,7 @@ export async function withPinnedDirectory<T>(
         enter(next);
         continue;
       }
-      if (!isTrustedUid(stats.uid) || isWritableByOthers(pinned()))
+      if (!isTrustedUid(stats.uid) || !protectsEntries(statSync(pinned())))
         throw new Error(
           `${path} contains a symbolic link that another user can change: specify the real path`,
         );
@@ -49,10 +50,6 @@ export async function withPinnedDirectory<T>(
   }
 }
 
-export function isTrustedUid(uid: number): boolean {
-  return uid === 0 || uid === process.geteuid?.();
-}
-
 /**
  * Ignores EEXIST, because another node may create the directory first. `recursive` would too, but hangs under /proc.
  */
@@ -62,10 +59,4 @@ function makeDirectory(path: string): void {
   } catch (error) {
     if (!hasCode(error, "EEXIST")) throw error;
   }
-}
-
-function isWritableByOthers(directory: string): boolean {
-  const { uid, mode } = statSync(directory);
-  const isSticky = (mode & 0o1000) !== 0;
-  return !isTrustedUid(uid) || ((mode & 0o022) !== 0 && !isSticky);
 }

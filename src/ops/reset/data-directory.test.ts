@@ -7,7 +7,6 @@ import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
-import { isWritableByOthers } from "#cluster/state/private-directory.ts";
 import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { purgeList, removeDataDirectory, withDataDirectory } from "./data-directory.ts";
 
@@ -111,17 +110,24 @@ test(
   },
 );
 
-test("an empty directory becomes private, and a shared one that others can write to is detected", async (t) => {
-  const cases: [files: string[], mode: number][] = [
-    [[], 0o700],
-    [["lost+found/a"], 0o700],
-    [["photos/a"], 0o777],
-  ];
-  for (const [files, mode] of cases) {
+test("a directory becomes private, unless it has other files", async (t) => {
+  for (const files of [[], ["lost+found/a"], ["setup-12.pid"], node]) {
     const directory = directoryWith(t, files);
     chmodSync(directory, 0o777);
     await withDataDirectory(directory, async () => write(directory, node));
-    assert.equal(statSync(directory).mode & 0o777, mode);
-    assert.equal(isWritableByOthers(directory), mode === 0o777);
+    assert.equal(statSync(directory).mode & 0o777, 0o700);
   }
+});
+
+test("no node is created next to other files, and one that is there closes only its own", async (t) => {
+  const directory = directoryWith(t, ["photos/a"]);
+  for (const name of ["", "photos"]) chmodSync(join(directory, name), 0o755);
+  const open = () => withDataDirectory(directory, async () => undefined);
+  await assert.rejects(open(), /contains other files, and other users can enter it/);
+  write(directory, node);
+  await open();
+  const othersMay = (name: string): number => statSync(join(directory, name)).mode & 0o007;
+  assert.deepEqual(["", "photos", "pki", "node.json"].map(othersMay), [5, 5, 0, 0]);
+  chmodSync(directory, 0o777);
+  await assert.rejects(open(), /is world-writable/);
 });

@@ -10,8 +10,10 @@ import { isBackupEntry } from "#ops/backup/names.ts";
 import { FatalError, ignoreErrorCodes } from "#lib/base/errors.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { ensurePrivateDirectory } from "#cluster/state/private-directory.ts";
+import { ensurePrivateDirectory, inspectDirectory } from "#lib/host/private-directory.ts";
 import { isMountedDirectory, visibleMountsBelow } from "#lib/host/host-mounts.ts";
+import { canonicalPath, defaultDataDir } from "#lib/host/paths.ts";
+import { WritableByOthersError } from "#lib/host/root-only.ts";
 import { removeTree } from "#lib/host/remove-tree.ts";
 
 /** Marks a data directory. Lists the paths that have Trivet's names but existed before the node, separated by NUL. */
@@ -90,10 +92,26 @@ export function isDataDirectory(directory: string): boolean {
   );
 }
 
+/** Creates the directory if it is missing, and closes the node's files to other users. */
+export function protectDataDirectory(dataDir: string): void {
+  explainingFailure(() => ensurePrivateDirectory(dataDir, ownEntryTest(dataDir)));
+}
+
+/** Makes the checks of `withDataDirectory`, and changes nothing. */
+export function checkDataDirectory(dataDir: string): void {
+  const kind = explainingFailure(() => inspectDirectory(dataDir, ownEntryTest(dataDir)));
+  if (kind === "shared" && !isDataDirectory(dataDir))
+    throw new FatalError(
+      "badDataDir",
+      `${dataDir} contains other files, and other users can enter it: choose a subdirectory with --data-dir, or run "chmod 700 ${dataDir}"`,
+    );
+}
+
 /** Writes the marker before `work` creates a node in the directory. Removes the marker if `work` created nothing. */
 export async function withDataDirectory<T>(dataDir: string, work: () => Promise<T>): Promise<T> {
+  checkDataDirectory(dataDir);
+  protectDataDirectory(dataDir);
   if (isDataDirectory(dataDir)) return work();
-  ensurePrivateDirectory(dataDir);
   const existing = namesIn(dataDir)
     .filter((name) => nodeEntries.has(name))
     .flatMap((name) => (lstatSync(join(dataDir, name)).isDirectory() ? pathsIn(dataDir, name) : name));
@@ -153,6 +171,20 @@ export function purgeList(dataDir: string): string {
     .join("");
 }
 
+function ownEntryTest(dataDir: string): (name: string) => boolean {
+  if (canonicalPath(dataDir) === defaultDataDir) return () => true;
+  return (name) => name === markerName || Object.hasOwn(userData, name) || isNodeEntry(name);
+}
+
+function explainingFailure<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (cause) {
+    if (!(cause instanceof WritableByOthersError)) throw cause;
+    throw new FatalError("badDataDir", `failed to use the data directory: ${cause.message}`, { cause });
+  }
+}
+
 function hasIdentity(directory: string): boolean {
   try {
     return readIdentity(directory) !== undefined;
@@ -167,9 +199,13 @@ function nodeFiles(dataDir: string): string[] {
   const foreign = new Set(readIfExists(join(dataDir, markerName))?.split("\0"));
   const isShared = (name: string) => foreign.values().some((path) => path.startsWith(`${name}/`));
   return namesIn(dataDir)
-    .filter((name) => nodeEntries.has(name.replace(/\.new$/, "")) || numberedEntry.test(name))
+    .filter(isNodeEntry)
     .flatMap((name) => (isShared(name) ? pathsIn(dataDir, name) : name))
     .filter((path) => !foreign.has(path));
+}
+
+function isNodeEntry(name: string): boolean {
+  return nodeEntries.has(name.replace(/\.new$/, "")) || numberedEntry.test(name);
 }
 
 function userFiles(dataDir: string): string[] {

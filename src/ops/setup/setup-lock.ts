@@ -1,5 +1,5 @@
 /** Allows one `up` or `join` at a time per data directory. */
-import { withDataDirectory } from "#ops/reset/data-directory.ts";
+import { checkDataDirectory, withDataDirectory } from "#ops/reset/data-directory.ts";
 import { acquireProcessLock, requireFreeProcessLock } from "#lib/host/process-lock.ts";
 import { FatalError } from "#lib/base/errors.ts";
 import { isOnReadOnlyMount } from "#lib/host/paths.ts";
@@ -15,6 +15,7 @@ export async function withSetupLock<T>(
       "badDataDir",
       `${dataDir} is on a read-only file system: mount a writable one there, or choose another --data-dir`,
     );
+  checkDataDirectory(dataDir);
   const lock = {
     directory: dataDir,
     name: "setup",

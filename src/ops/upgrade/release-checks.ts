@@ -14,10 +14,16 @@ import { requireNode } from "#ops/admin-client/node-access.ts";
 import { runningVersion } from "#ops/service/process-control.ts";
 import { checkChangedDefaults } from "./changed-defaults.ts";
 import { withNodeApiClient } from "./node-api-client.ts";
+import { checkPaths } from "./path-checks.ts";
 import type { Findings } from "./steps.ts";
 
 /** A check that fails is a risk, so that `--force` can still upgrade a broken cluster. */
 export async function checkRelease(dataDir: string, isCluster: boolean): Promise<Findings> {
+  const { risks, notes } = await checkDefaults(dataDir, isCluster);
+  return { risks: [...checkPaths(dataDir), ...risks], notes };
+}
+
+async function checkDefaults(dataDir: string, isCluster: boolean): Promise<Findings> {
   const identity = requireNode(dataDir);
   const isChecked = identity.role === "control-plane" || (identity.role === "worker" && !isCluster);
   if (!isChecked || !hasOldDefaults(runningVersion(dataDir))) return { risks: [], notes: [] };

@@ -2,6 +2,7 @@
 import type { Stats } from "node:fs";
 import { readdir, readlink } from "node:fs/promises";
 import { dirname, join, matchesGlob, resolve } from "node:path";
+import { isRootOnly } from "#lib/host/root-only.ts";
 import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import { pathComponents } from "#lib/host/pinned.ts";
 
@@ -64,7 +65,7 @@ export class DevWalker {
     let stats = await this.#lstat(node);
     for (const [index, name] of names.entries()) {
       if (!stats?.isDirectory()) return undefined;
-      if (stats.uid !== 0 || (stats.mode & 0o022) !== 0)
+      if (!isRootOnly(stats))
         return this.#refuse(path, `leads through ${node}, in which users other than root can create files`);
       this.directories.set(node, stats.ino);
       node = join(node, name);

@@ -1,12 +1,12 @@
 /** Runs kubelet credential provider plugins, and caches each response for the duration that it specifies. */
 import { hash } from "node:crypto";
-import { stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import * as v from "valibot";
 import { isObject } from "#lib/base/json.ts";
 import { parseGoDurationMs } from "#lib/base/duration.ts";
 import { serviceAccounts } from "#kube/kinds/resources.ts";
 import { execute } from "#lib/host/subprocess.ts";
+import { requireRootOnlyAsync } from "#lib/host/root-only.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import type { AgentContext } from "../context.ts";
@@ -124,7 +124,7 @@ export class CredentialProviders {
     const { apiVersion, defaultCacheDuration, tokenAttributes } = provider;
     const request = { kind: "CredentialProviderRequest", apiVersion, image, ...requester.request };
     const binary = join(this.#directory, "bin", provider.name);
-    for (const path of [this.#directory, dirname(binary), binary]) await rejectWorldWritable(path);
+    for (const path of [this.#directory, dirname(binary), binary]) await requireRootOnlyAsync(path);
     const response = await execPlugin(binary, provider, request);
     if (response["kind"] !== "CredentialProviderResponse" || response["apiVersion"] !== apiVersion)
       throw new Error(`the plugin's response is not a ${apiVersion} CredentialProviderResponse`);
@@ -144,12 +144,6 @@ export class CredentialProviders {
 function matches(image: string, patterns: readonly string[]): boolean {
   const placeholder = { username: "", password: "" };
   return credentialsIn(image, Object.fromEntries(patterns.map((each) => [each, placeholder]))).length > 0;
-}
-
-/** Rejects a world-writable path, because the plugin runs as root. */
-async function rejectWorldWritable(path: string): Promise<void> {
-  if (((await stat(path)).mode & 0o002) !== 0)
-    throw new Error(`${path} is world-writable: run "chmod o-w ${path}"`);
 }
 
 /** Errors never include the plugin's arguments or its stdout, which contains passwords. */

@@ -2,6 +2,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { readConfigFile } from "#kube/config-file/input-file.ts";
+import { requireRootOnly } from "#lib/host/root-only.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { keyOf } from "../plan/static-pod.ts";
 import type { Pod } from "../types.ts";
@@ -46,7 +47,7 @@ export function readManifests(path: string | undefined, nodeName: string, previo
 function filesOf(path: string): string[] {
   const stats = statSync(path, { throwIfNoEntry: false });
   if (!stats?.isDirectory()) return stats ? [path] : [];
-  if ((stats.mode & 0o002) !== 0) throw new Error(`the directory is world-writable: run "chmod o-w ${path}"`);
+  requireRootOnly(path);
   return readdirSync(path)
     .filter((name) => !name.startsWith("."))
     .sort()

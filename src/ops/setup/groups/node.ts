@@ -8,6 +8,7 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { validate } from "#lib/base/validate.ts";
 import { readConfigFile, readInput } from "#kube/config-file/input-file.ts";
 import { isExecutableFile } from "#lib/host/paths.ts";
+import { requireRootOnlyIfCreated } from "#lib/host/root-only.ts";
 import { taintId, taintText } from "#kube/contracts/node-identity.ts";
 import { readHostLayout, writeHostLayout } from "#cluster/state/host-layout.ts";
 import { updateNodeSettings } from "#cluster/state/node-settings.ts";
@@ -101,6 +102,10 @@ const runtimes = groupOf("runtimes", (runtimes = {}, { warn }) => {
         `runtime ${handler}: ${program} is not an executable file; pods that use this runtime wait until it is installed`,
       );
   return {
+    async checkFiles() {
+      for (const { program } of Object.values(runtimes))
+        if (program !== undefined) requireRootOnlyIfCreated(program);
+    },
     facts: Object.entries(runtimes).map(([id, each]) => ({
       id,
       text: `${id}=${each.program ?? each.type ?? "runc"}`,
@@ -123,6 +128,14 @@ const kubeletConfig = groupOf("kubelet-config", (path, { warn }) => ({
     if (warning !== undefined) warn(warning);
   },
 }));
+
+const folders = (["image-dir", "manifest-dir"] as const).map((key) =>
+  groupOf(key, (path) => ({
+    async checkFiles() {
+      if (path !== undefined) requireRootOnlyIfCreated(path);
+    },
+  })),
+);
 
 const secondAddress = groupOf("second-address", (address, { identity }) => {
   const family = identity && familiesIn(identity.settings.serviceCidr)[1];
@@ -155,4 +168,5 @@ export const nodeGroups = [
   registries,
   runtimes,
   kubeletConfig,
+  ...folders,
 ];

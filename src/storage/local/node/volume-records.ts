@@ -24,6 +24,7 @@ import { join } from "node:path";
 import { errorMessage, hasCode, ignoreErrorCodes, toError } from "#lib/base/errors.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
 import { flushPath } from "#lib/host/flush.ts";
+import { requireRootOnlyWay } from "#lib/host/root-only.ts";
 import { isVolumeId } from "../plan/calls.ts";
 import { formatRecord, parseRecord } from "./volume-record.ts";
 import type { VolumeRecord } from "./volume-record.ts";
@@ -106,7 +107,10 @@ export class VolumeRecords {
     const [realParent, root] = await Promise.all([realpath(parent), realpath(this.path)]);
     const directory = join(realParent, id);
     const entry = join(root, id);
-    if (realParent !== root) await symlink(directory, tempLinkOf(entry));
+    if (realParent !== root) {
+      requireRootOnlyWay(join(parent, id));
+      await symlink(directory, tempLinkOf(entry));
+    }
     await mkdir(directory, { recursive: true, mode: 0o700 });
     if (realParent !== root) {
       await flushPath(realParent);
