@@ -95,6 +95,54 @@ test("no value of any field stops the plan, or reaches a header, a key or the co
       }
 });
 
+/** Yields copies of the value, each with the field added to one nested object. */
+function* withField(value: unknown, field: object): Generator {
+  if (typeof value !== "object" || value === null) return;
+  if (!Array.isArray(value)) yield { ...value, ...field };
+  for (const [key, child] of Object.entries(value))
+    for (const variant of withField(child, field))
+      yield Array.isArray(value) ? value.with(Number(key), variant) : { ...value, [key]: variant };
+}
+
+test("an unknown field at any depth keeps requests from the backend", () => {
+  for (const kind of ["GatewayClass", "Gateway", "HTTPRoute", "BackendTLSPolicy"] as const)
+    for (const variant of withField(specs[kind], { requireLogin: true })) {
+      const result = planWith({ [kind]: variant });
+      assert.notEqual(outcomeOf(result, "h/"), "a/web", JSON.stringify(variant));
+      assert.match(JSON.stringify(result.reports), /requireLogin: the field is not supported/);
+    }
+  const route = { ...specs.HTTPRoute, requireLogin: true };
+  assert.equal(outcomeOf(planWith({ HTTPRoute: route }, ...app("a/open", ["h/"])), "h/"), "503");
+});
+
+test("a listener's filters and TLS options make the Gateway unaccepted", () => {
+  const [plain, tls] = specs.Gateway.listeners;
+  const outcome = (change: object): string =>
+    outcomeOf(planWith({ Gateway: { ...specs.Gateway, listeners: [plain, { ...tls, ...change }] } }), "h/");
+  const changes = [
+    { filters: { requests: [{ type: "ExternalAuth" }] } },
+    { tls: { ...tls!.tls, frontendValidation: { caCertificateRefs: [] } } },
+    { tls: { ...tls!.tls, options: { "example.org/mode": "MUTUAL" } } },
+    { filters: {}, tls: { ...tls!.tls, options: {} } },
+  ];
+  assert.deepEqual(changes.map(outcome), ["404", "404", "404", "a/web"]);
+});
+
+test("fields that are known to be harmless are ignored", () => {
+  const guarded = { matches: [{ path: { value: "/admin" } }], backendRefs };
+  const rules = [rule, { ...guarded, filters: [{ type: "ExternalAuth", externalAuth: {} }] }];
+  const result = planWith({
+    Gateway: { ...specs.Gateway, defaultScope: "All" },
+    HTTPRoute: { ...specs.HTTPRoute, rules, useDefaultGateways: "All" },
+  });
+  assert.deepEqual([outcomeOf(result, "h/"), outcomeOf(result, "h/admin")], ["a/web", "500"]);
+  const mislabeled = [{ ...guarded, filters: [{ ...rule.filters[0], externalAuth: {} }] }];
+  assert.equal(
+    outcomeOf(planWith({ HTTPRoute: { ...specs.HTTPRoute, rules: mislabeled } }), "h/admin"),
+    "404",
+  );
+});
+
 test("an invalid route or policy that restricts access fails closed", () => {
   const filters = [{ type: "ExternalAuth", requestHeaderModifier: {} }];
   const outcome = (overrides: object): string => {

@@ -1,7 +1,8 @@
 /**
  * Prunes, defaults and validates Gateway API objects with built-in schemas before the ingress controller reads them,
  * because users can replace the CRDs with CRDs that accept anything. An invalid object gets its error in `defect`, and
- * keeps only the fields that determine what it applies to.
+ * keeps only the fields that determine what it applies to. An unknown field is an error too, because it may be a
+ * protection.
  */
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
@@ -14,6 +15,7 @@ import { grpcRoute, httpRoute, tlsRoute } from "../definitions/routes.ts";
 import { hasUnknownFilter } from "../plan/filters.ts";
 import type { Defect } from "../plan/gateway-api.ts";
 import type { gatewayKinds } from "./resources.ts";
+import { unsupportedField } from "./unsupported-fields.ts";
 
 type GatewayKind = keyof typeof gatewayKinds;
 
@@ -49,13 +51,18 @@ const schemas = new Map<GatewayKind, Schema>();
 
 export function validateGatewayObject(kind: GatewayKind, object: KubeObject): KubeObject {
   const schema = schemas.getOrInsertComputed(kind, () => relaxSchema(specs[kind]["spec!"], kind));
-  const { spec } = decodeCustom({ spec: object["spec"] ?? {} }, { properties: { spec: schema } }).object;
-  const error = firstError(spec, schema);
+  const decoded = decodeCustom({ spec: object["spec"] ?? {} }, { properties: { spec: schema } });
+  const { spec } = decoded.object;
+  const unsupported = unsupportedField(object["spec"], decoded.unknownFields);
+  const error = unsupported ? `${unsupported}: the field is not supported` : firstError(spec, schema);
   const { defect: _forged, ...rest } = object;
   if (error === undefined) return { ...rest, spec };
   // Pruning empties a field of the wrong type, so read the author's intent from the original object.
   const fields = isObject(object["spec"]) ? object["spec"] : {};
-  const defect: Defect = { message: error.slice(0, 300), restrictsAccess: hasUnknownFilter(fields["rules"]) };
+  const defect: Defect = {
+    message: error.slice(0, 300),
+    restrictsAccess: unsupported !== undefined || hasUnknownFilter(fields["rules"]),
+  };
   return { ...rest, spec: salvageSpec(kind, fields, schema), defect };
 }
 

@@ -7,7 +7,7 @@ import { object } from "./schema.ts";
 import type { Schema } from "./schema.ts";
 
 /** Increment this whenever a CRD changes. Otherwise existing clusters keep their old CRDs. */
-export const crdRevision = 4;
+export const crdRevision = 5;
 export const revisionAnnotation = "trivet.dev/definitions-revision";
 
 interface CrdSpec {

@@ -74,6 +74,13 @@ const routeKinds = list(object({ group: { ...group, default: gatewayGroup }, "ki
 const options = textMap(16, text(0, 4096));
 const secretReference = object(reference("", "Secret"));
 
+/** A protection of another Gateway API release. If the API server pruned it, the listener would be served without it. */
+const unsupported = {
+  type: "object",
+  description: "Not supported. A Gateway with this field is not accepted.",
+  "x-kubernetes-preserve-unknown-fields": true,
+};
+
 const listener = object({
   "name!": domainName,
   "port!": port,
@@ -90,12 +97,14 @@ const listener = object({
       mode: oneOf("Terminate Passthrough", "Terminate"),
       certificateRefs: list(secretReference, 64),
       options,
+      frontendValidation: unsupported,
     },
     rules({
       "certificateRefs or options must be specified when mode is Terminate":
         "self.mode != 'Terminate' || has(self.certificateRefs) && size(self.certificateRefs) > 0 || has(self.options) && size(self.options) > 0",
     }),
   ),
+  filters: unsupported,
   allowedRoutes: object(
     {
       namespaces: object(

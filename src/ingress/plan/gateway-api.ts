@@ -13,7 +13,7 @@ interface Validated extends KubeObject {
 
 export interface Defect {
   message: string;
-  /** The route had a filter that may be access control. */
+  /** The object had a filter or an unknown field that may be access control. */
   restrictsAccess: boolean;
 }
 
