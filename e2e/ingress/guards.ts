@@ -5,14 +5,26 @@
  * real nginx proxy. The Services v1, v2 and v3 are echo servers.
  */
 import assert from "node:assert/strict";
+import { spellingsOf } from "#ingress/config/reserved-headers.ts";
 import { acmeAnnotation } from "#ingress/names.ts";
-import { sendRequest, expectResponses } from "./clients.ts";
+import { sendRequest, expectResponses, startPod } from "./clients.ts";
+import type { Pod } from "./clients.ts";
 import { ingress } from "./ingresses.ts";
 import { gateway, https, tlsPassthrough } from "./scenarios.ts";
 import type { Scenarios } from "./scenarios.ts";
 import { service } from "./stage.ts";
 
 const restricted = { "allowlist-source-range": "10.0.0.0/8" };
+
+/** The headers that ingress-nginx sets for a backend, and the additional ones for an authentication service. */
+const overwritten = [
+  "Proxy",
+  ...["Real-IP", "Scheme", "Original-URI"].map((each) => `X-${each}`),
+  ...["For", "Host", "Port", "Proto", "Scheme"].map((each) => `X-Forwarded-${each}`),
+  ...["For", "Host"].map((each) => `X-Original-Forwarded-${each}`),
+  ...["cert", "verify", "subject-dn", "issuer-dn"].map((each) => `ssl-client-${each}`),
+];
+const overwrittenForAuth = ["X-Original-URL", "X-Original-Method", "X-Sent-From", "X-Auth-Request-Redirect"];
 
 export const guardScenarios: Scenarios = {
   async "no spelling of a path or a header bypasses access control"(stage) {
@@ -43,15 +55,21 @@ export const guardScenarios: Scenarios = {
       ["a.test//%61dmin", 403],
       ["a.test/x/../admin", 403],
       ["a.test/admin/../x?a=..", { url: "/x?a=.." }],
-      ["a.test/admin/%2e%2E%2Fx", { url: "/x" }],
+      ["a.test/admin/%2e%2E/x", { url: "/x" }],
+      ["a.test/admin/%2e%2E%2Fx", 400],
+      ["a.test/admin;x", 400],
+      ["a.test/Admin/x", 400],
+      ["a.test/Administer", "v1"],
+      ["a.test//x//%61%2f\\?//", { url: "/x/a%2F%5C?//" }],
       ["a.test/x/..;/admin", 400],
       ["a.test/x/..%5Cadmin", 400],
       ["a.test/x#/../admin", 400],
       ["a.test/a..b%2Fc?d=/../", { url: "/a..b%2Fc?d=/../" }],
       ["whole.test/x/../y", { url: "/x/../y" }],
       ["a.test/keys/%0A/a.pem", 403],
-      ["a.test/x/../known", 400],
+      ["a.test/x/../known", { url: "/known" }],
       ["a.test/filesa", { url: "/static/a" }],
+      ["a.test/files/%40a%2Fb%3B@?c", { url: "/static/%40a%2Fb%3B@?c" }],
       ["a.test/files../admin", 400],
       ["a.test/known", { pod: "v1", headers }, { headers: forged }],
       ["a.test/", { pod: "v1", headers }, { headers: forwarding }],
@@ -61,6 +79,44 @@ export const guardScenarios: Scenarios = {
       ["/", 400, { headers: { host: "a.".repeat(200) + "test" } }],
     );
     assert.equal((await sendRequest(`a.test/slow/${"a".repeat(60)}b`)).status, 500);
+  },
+
+  async "neither a backend nor an authentication service receives a client's value of a reserved header"(
+    stage,
+    pods,
+  ) {
+    const http2 = await startPod("http2", { isHttp2: true });
+    await stage.apply(
+      ...service("http2", [http2.port]),
+      ingress("fast", ["a.test/fast=v1"]),
+      ingress("grpc", ["a.test/grpc=http2"], { "backend-protocol": "GRPC" }),
+      ingress("slow", ["a.test/slow=v1"], {
+        "auth-url": "http://v3.default.svc/",
+        "x-forwarded-prefix": "/p",
+      }),
+    );
+    const forged = (...names: string[]) => ({
+      headers: Object.fromEntries(names.flatMap(spellingsOf).map((name) => [name, ["forged", "forged"]])),
+    });
+    const forgedIn = ({ requests }: Pod): string[] =>
+      Object.keys(requests.at(-1)!.headers).filter((name) =>
+        /forged/.test(String(requests.at(-1)!.headers[name])),
+      );
+    const headers = { "x-scheme": "http", "x-forwarded-scheme": "http" };
+    await expectResponses(
+      ["a.test/fast", { pod: "v1", headers }, forged(...overwritten)],
+      ["a.test/grpc", { pod: "http2", headers }, forged(...overwritten)],
+    );
+    assert.deepEqual([pods.v1, http2].flatMap(forgedIn), []);
+    await expectResponses([
+      "a.test/slow",
+      { pod: "v1", headers },
+      forged(...overwritten, "X-Forwarded-Prefix"),
+    ]);
+    assert.deepEqual([pods.v1, pods.v3].flatMap(forgedIn), []);
+    await expectResponses(["a.test//slow?a", "v1", forged(...overwrittenForAuth)]);
+    assert.deepEqual(forgedIn(pods.v3), []);
+    assert.equal(pods.v3.requests.at(-1)!.headers["x-original-uri"], "/slow?a");
   },
 
   async "a backend cannot allow credentials for every origin that CORS admits"(stage) {

@@ -23,6 +23,7 @@ import { largeHeaderScenarios } from "./large-headers.ts";
 import { listenerScenarios } from "./listeners.ts";
 import { tlsRouteScenarios } from "./tls-routes.ts";
 import { ownAddressScenarios } from "./own-addresses.ts";
+import { pathScenarios } from "./paths.ts";
 import { secretFileScenarios } from "./secret-files.ts";
 import { named, service, skipUnlessNginx, startStage } from "./stage.ts";
 
@@ -31,6 +32,7 @@ const scenarios = {
   ...chartScenarios,
   ...largeHeaderScenarios,
   ...guardScenarios,
+  ...pathScenarios,
   ...accessControlScenarios,
   ...authenticationScenarios,
   ...forwardingScenarios,

@@ -123,15 +123,16 @@ describe("routing", { skip }, () => {
     }
   });
 
-  test("a path with dot segments is normalized or rejected", async () => {
+  test("a path is made canonical, or rejected if only some backends resolve its dot segments", async () => {
     const cases = {
-      "/a%20b?c=/../": "clear",
-      "/a/%2e%2e/b": "resolved",
-      "/a/..;/b": "unsafe",
-      "/a/..%5cb": "unsafe",
+      "/a%20b?c=/../": "/a%20b",
+      "/a/%2e%2e/b/.": "/b/",
+      "//%61%2f\\//": "/a%2F%5C/",
+      "/a/..;/b": undefined,
+      "/a/..%5cb": undefined,
     };
     for (const [path, expected] of Object.entries(cases))
-      assert.equal(await evaluate("return paths.classify()", path), expected, path);
+      assert.equal(await evaluate("return paths.canonical(paths.raw())", path), expected, path);
   });
 
   test("expressions are anchored, and an invalid one fails the requests that it protects", async () => {
@@ -158,11 +159,12 @@ describe("routing", { skip }, () => {
 
 describe("filters", { skip }, () => {
   const exchange =
-    '{ path = ngx.var.uri, hostname = "a.test", client = { scheme = "http", port = "8080" }, candidate = { path = { type = "regex", value = "/files(.*)" } } }';
+    '{ path = paths.raw(), hostname = "a.test", client = { scheme = "http", port = "8080" }, candidate = { path = { type = "regex", value = "/files(.*)" } } }';
   const apply = (filter: Filter) => `filters.${filter.type}(${toLua(filter)}, ${exchange})`;
 
   test("a rewrite cannot leave its target directory", async () => {
-    const code = `return ${apply({ type: "rewrite", path: { template: "/public/$1" } })} or ngx.var.uri`;
+    const filter = toLua({ type: "rewrite", path: { template: "/public/$1" } });
+    const code = `local exchange = ${exchange} return filters.rewrite(${filter}, exchange) or exchange.rewrittenPath`;
     assert.equal(await evaluate(code, "/files-1"), "/public/-1");
     assert.equal(await evaluate(code, "/files../other"), 400);
   });
@@ -176,7 +178,7 @@ describe("filters", { skip }, () => {
 
   test("templates escape captures and expand only known variables", async () => {
     const code = `return templates.url("/to$1?from=$1&$http_cookie", ${exchange})`;
-    assert.equal(await evaluate(code, "/files/a%3f&b"), "/to/a%3F&b?from=/a%3F%26b&$http_cookie");
+    assert.equal(await evaluate(code, "/files/a%3F&b"), "/to/a%3F&b?from=/a%3F%26b&$http_cookie");
   });
 
   test("a trusted header is removed in every spelling", async () => {

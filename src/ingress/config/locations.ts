@@ -10,13 +10,6 @@ import type { Lines } from "./directives.ts";
 /** The body of a request that is retried or mirrored is buffered on the node's disk, so its size is limited. */
 const maxBufferedBodyBytes = 256 << 20;
 
-/** Other spellings of the headers that the proxy sets. CGI and similar interfaces treat "_" and "-" as equal. */
-const strippedSpellings = ["Real-IP", "Forwarded-For", "Forwarded-Host", "Forwarded-Port", "Forwarded-Proto"]
-  .flatMap((name) => [`X_${name}`, ...["X-", "X_"].map((prefix) => prefix + name.replace("-", "_"))])
-  .map((name) => `${name} ""`);
-/** Request headers that clients must not be able to set. */
-const strippedHeaders = ['Forwarded ""', 'Proxy ""', ...strippedSpellings];
-
 /**
  * Headers for HTTP/1.1 backends. Each location repeats them, because any `proxy_set_header` in a location overrides all
  * those of the server block.
@@ -24,7 +17,6 @@ const strippedHeaders = ['Forwarded ""', 'Proxy ""', ...strippedSpellings];
 export const hopHeaders = [
   "proxy_set_header Upgrade $trivet_upgrade",
   "proxy_set_header Connection $trivet_connection",
-  ...strippedHeaders.map((each) => `proxy_set_header ${each}`),
 ];
 
 export class Locations {
@@ -56,6 +48,7 @@ export class Locations {
       mirrors.map((_, index) => `mirror mirror-${name}-${index}`),
       basicAuth && ['set $trivet_realm ""', 'set $trivet_users ""'],
       basicAuth && ["auth_basic $trivet_realm", "auth_basic_user_file files/$trivet_users"],
+      'set $trivet_target ""',
       "set_by_lua_block $trivet_host { return Exchanges.enter_profile() }",
       externalAuth && `auth_request auth-${name}`,
       (externalAuth ?? basicAuth) && lua("access", "Exchanges.apply_auth()"),
@@ -95,8 +88,6 @@ export class Locations {
     return subrequestLocation(`auth-${name}`, "Exchanges.prepare_auth_request()", 60, transport, [
       ['set $trivet_auth_uri ""', 'set $trivet_auth_host ""', "proxy_pass_request_body off"],
       Object.entries(headers).map(([header, value]) => `proxy_set_header ${header} ${value}`),
-      // `filters.lua` removes the other stripped headers, because an Ingress may set them for this request.
-      strippedSpellings.map((each) => `proxy_set_header ${each}`),
       lua("header_filter", "Exchanges.read_auth_response()"),
       headerBuffers(transport, headerBytesMax),
       backendTlsDirectives(transport),
@@ -105,13 +96,13 @@ export class Locations {
   }
 
   #proxyDirectives(transport: Transport): Lines {
-    const grpcHeaders = ["Host $trivet_host", ...strippedHeaders].map((each) => `grpc_set_header ${each}`);
     return [
       transport.isHttp2
-        ? [grpcHeaders, "client_body_timeout 1h"]
+        ? ["grpc_set_header Host $trivet_host", "client_body_timeout 1h"]
         : ["proxy_set_header Host $trivet_host", hopHeaders],
       backendTlsDirectives(transport),
-      `${moduleOf(transport)}_pass ${this.#urlOf(transport)}`,
+      // Without a target of its own, nginx would decode a changed path and encode it differently.
+      `${moduleOf(transport)}_pass ${this.#urlOf(transport)}${transport.isHttp2 ? "" : "$trivet_target"}`,
     ];
   }
 

@@ -8,6 +8,7 @@ import type { Frame, HeaderLimits, Port } from "../plan/model.ts";
 import { block, directives, lua, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
 import { headerBuffers, hopHeaders, Locations, upstream } from "./locations.ts";
+import { forwardingHeaders, reservedHeaders, spellingsOf } from "./reserved-headers.ts";
 import { needsPreread, socketOf, streamBlock } from "./streams.ts";
 
 export interface NginxHost {
@@ -84,6 +85,7 @@ function luaDirectives(program: NginxHost["program"], { requestBytes }: HeaderLi
       "init",
       [
         'Proxy, Exchanges = require("proxy"), require("exchange")',
+        `require("headers").reserve(${reservedHeaders.map((name) => `"${name}"`).join(", ")})`,
         `require("entries").open("${tableFileOf(configIdPlaceholder)}")`,
         `Lifeline = assert(io.open(ngx.config.prefix() .. "${lifelineFile}", "r+"))`,
       ].join(" "),
@@ -108,6 +110,7 @@ const clientSide = [
 
 const backendSide = [
   ["proxy_http_version 1.1", "proxy_buffering off", "proxy_request_buffering off", "proxy_redirect off"],
+  ["proxy_headers_hash_max_size 1024", "proxy_headers_hash_bucket_size 256"],
   ["proxy", "grpc"].map((module) =>
     ["connect_timeout 3s", "read_timeout 1h", "send_timeout 1h", "ssl_protocols TLSv1.2 TLSv1.3"].map(
       (each) => `${module}_${each}`,
@@ -125,11 +128,8 @@ function server(port: Port, listen: (port: number, options: string) => Lines, lo
   const sniPrefix = isTls ? `"sni ${number} "` : "nil";
   const forwarded = {
     Host: "$http_host",
-    "X-Real-IP": "$remote_addr",
-    "X-Forwarded-For": "$remote_addr",
-    "X-Forwarded-Proto": isTls ? "https" : "http",
-    "X-Forwarded-Host": "$http_host",
-    "X-Forwarded-Port": shownAs,
+    ...Object.fromEntries(reservedHeaders.flatMap(spellingsOf).map((name) => [name, '""'])),
+    ...forwardingHeaders(isTls ? "https" : "http", shownAs),
   };
   return block(
     "server",

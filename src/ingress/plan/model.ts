@@ -134,6 +134,8 @@ export interface Candidate extends Match {
   isFallback?: true;
   /** The candidate of an Ingress on port 80 only redirects to the same URL on port 443. */
   isHttpsRedirect?: true;
+  /** The route has access control, so no other route may receive a path that a backend could take for this one. */
+  isProtected?: true;
   /** The site's wildcard matches exactly one label, as in an Ingress. */
   isOneLabel?: true;
   /** Hostnames that do not match, because they belong to other listeners. */

@@ -63,7 +63,7 @@ function protect(
   if (!source || (!protection && !guards)) return candidate;
   // The protection is applied after the redirect.
   if (candidate.isHttpsRedirect)
-    return withCachedTargets(candidate, "redirect", () => candidate.rule.targets);
+    return withCachedTargets(candidate, "redirect", false, () => candidate.rule.targets);
   if (protection?.isClosed) return failClosed(candidate);
   const reject = (problem: Problem): Candidate => {
     draft.reportClosed(source.object, problem);
@@ -77,7 +77,8 @@ function protect(
   const overBudget = draft.budgets.charge(source.object, bytes * candidate.rule.targets.length);
   if (overBudget) return reject(overBudget);
   const shared = guards?.filters() ?? [];
-  return withCachedTargets(candidate, JSON.stringify(shared) + resolved?.text, () =>
+  const cacheKey = JSON.stringify(shared) + resolved?.text;
+  return withCachedTargets(candidate, cacheKey, restrictsAccess(protection), () =>
     candidate.rule.targets.map((target) => {
       const { weight, backend: key, filters = [] } = target;
       const guarded: Filter[] = [...shared, ...(resolved?.before ?? []), ...filters];
@@ -95,14 +96,24 @@ function protect(
 }
 
 function failClosed(candidate: Candidate): Candidate {
-  return withCachedTargets(candidate, "closed", () => [fixedResponseTarget(1, 503)]);
+  return withCachedTargets(candidate, "closed", true, () => [fixedResponseTarget(1, 503)]);
 }
 
-function withCachedTargets(candidate: Candidate, key: string, targets: () => Target[]): Candidate {
+function withCachedTargets(
+  candidate: Candidate,
+  key: string,
+  isProtected: boolean,
+  targets: () => Target[],
+): Candidate {
   const last = candidateCache.get(candidate);
   if (last?.key === key) return last.result;
   const { path, rule } = candidate;
-  const result = { ...candidate, path: withGuardedPrefix(path), rule: { ...rule, targets: targets() } };
+  const result = {
+    ...candidate,
+    ...(isProtected && { isProtected }),
+    path: withGuardedPrefix(path),
+    rule: { ...rule, targets: targets() },
+  };
   candidateCache.set(candidate, { key, result });
   return result;
 }

@@ -73,7 +73,7 @@ function compileHttpRules(route: Route, resolver: BackendResolver, digest: View[
     for (const match of matches)
       compiled.candidates.push({
         ...match,
-        ...(isRestricted && { path: withGuardedPrefix(match.path) }),
+        ...(isRestricted && { path: withGuardedPrefix(match.path), isProtected: true }),
         rule,
       });
   }

@@ -33,7 +33,7 @@ const harmless = [
 const harmlessWhenOff = /^(auth_basic|auth_request|modsecurity|ssl_verify_client|(proxy|grpc)_ssl_verify)$/;
 
 /** The proxy sets these itself. */
-const proxyHeaders = /^(host|upgrade|x-real-ip|x-forwarded-(for|proto|host|port))$/;
+const proxyHeaders = /^(host|upgrade|x-real-ip|x-scheme|x-forwarded-(for|proto|scheme|host|port))$/;
 /** Backends expect these headers from clients, so they are stripped only if a snippet clears them. */
 const clientHeaders =
   /^(authorization|cookie|origin|referer|user-agent|range|destination|(accept|content|cache|sec|if)\b.*)$/;

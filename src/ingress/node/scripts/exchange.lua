@@ -6,6 +6,7 @@ local endpoints = require("endpoints")
 local expressions = require("expressions")
 local filters = require("filters")
 local headers = require("headers")
+local paths = require("paths")
 local sessions = require("sessions")
 local var, req = ngx.var, ngx.req
 
@@ -21,11 +22,26 @@ end
 
 local function set_forwarded(exchange)
   local client = exchange.client
+  headers.strip_reserved()
   req.set_header("X-Real-IP", client.text)
   req.set_header("X-Forwarded-For", client.text)
   req.set_header("X-Forwarded-Proto", client.scheme)
+  req.set_header("X-Forwarded-Scheme", client.scheme)
+  req.set_header("X-Scheme", client.scheme)
   req.set_header("X-Forwarded-Host", exchange.host)
   req.set_header("X-Forwarded-Port", client.port)
+end
+
+-- Sets the path and query that backends and mirrors receive. nginx's HTTP/2 client takes them from the request instead.
+local function set_request_target(exchange)
+  local path = exchange.rewrittenPath or exchange.path or paths.raw()
+  if not exchange.rewrittenPath and path == paths.raw() then
+    exchange.requestTarget = path == "" and "/" .. var.request_uri or var.request_uri
+  else
+    exchange.requestTarget = path .. var.is_args .. (var.args or "")
+    req.set_uri(paths.unescaped(path), false, true)
+  end
+  exchange.sentPath = var.uri
 end
 
 local function send_response(exchange, status)
@@ -48,13 +64,13 @@ function exchanges.begin(exchange)
   exchange.profile = "@" .. (target.profile or "http")
   exchange.host = var.http_host or exchange.hostname
   set_forwarded(exchange)
-  if exchange.path_safety == "resolved" then req.set_uri(exchange.path, false, true) end
   expressions.begin()
   for _, filter in ipairs(target.filters or empty) do
     local status = filters[filter.type](filter, exchange)
     if status then return send_response(exchange, status) end
   end
-  exchange.endpoints, exchange.sentPath = endpoints.of(target.backend), var.uri
+  set_request_target(exchange)
+  exchange.endpoints = endpoints.of(target.backend)
   if not exchange.endpoints then return ngx.exit(503) end
   local timeouts = rule.timeouts or empty
   exchange.deadline = timeouts.requestMs and ngx.now() + timeouts.requestMs / 1000
@@ -67,6 +83,7 @@ end
 function exchanges.enter_profile()
   local exchange = current_exchange()
   local basic = exchange.basicAuth
+  var.trivet_target = exchange.requestTarget
   if basic then var.trivet_realm, var.trivet_users = exchange.skipsBasicAuth and "off" or basic.realm, basic.users end
   return exchange.host
 end

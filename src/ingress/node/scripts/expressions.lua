@@ -1,5 +1,7 @@
 -- Matches users' regular expressions against request data. Matches are anchored at the start, because PCRE's step limit
 -- applies to each start position separately. "." also matches a newline, because "%0A" could otherwise bypass a route.
+local paths = require("paths")
+
 local options = "ajos"
 local seconds_max = 0.05
 
@@ -29,6 +31,17 @@ end
 
 function expressions.groups(text, source)
   return ngx.re.match(text, source, options)
+end
+
+-- Matches a canonical path in its decoded form, and returns the groups as they are encoded in the path.
+function expressions.path_groups(path, source)
+  local text = paths.decoded(path)
+  local groups = ngx.re.match(text, source, options)
+  if not groups or text == path then return groups end
+  for index = 0, 9 do
+    if groups[index] then groups[index] = paths.slice(path, ngx.re.find(text, source, options, nil, index)) end
+  end
+  return groups
 end
 
 return expressions

@@ -11,11 +11,22 @@ local var, req = ngx.var, ngx.req
 local default_ports = clients.default_ports
 local filters = {}
 
+-- Switches the request to its canonical path, and returns nil if it has none. A filter that depends on the path needs
+-- this even on a host whose paths all have the same route.
+local function canonical_path(exchange)
+  exchange.path = exchange.path or paths.canonical(paths.raw())
+  return exchange.path
+end
+
+-- Returns a canonical path, or nil. A capture can introduce path traversal: "/files(.*)" captures "../secret" from
+-- "/files../secret".
 local function rewrite_path(change, exchange)
-  local new = change.full
-    or change.prefix and change.prefix .. exchange.path:sub(#exchange.candidate.path.value + 1)
-    or templates.path(change.template, exchange)
-  return new:sub(1, 1) == "/" and new or "/" .. new
+  local path = canonical_path(exchange)
+  if not path then return nil end
+  local new = "/" .. (change.full and paths.encoded(change.full)
+    or change.prefix and paths.encoded(change.prefix) .. paths.slice(path, #exchange.candidate.path.value + 1)
+    or templates.path(change.template, exchange))
+  return not paths.has_traversal(new) and paths.canonical(new) or nil
 end
 
 local function change_headers(changes, get, set)
@@ -45,17 +56,8 @@ function filters.answer(filter, exchange)
   return filter.status
 end
 
--- A condition on the path requires the path traversal check, even on a host whose paths all have the same route.
-local function is_path_safe(exchange)
-  if exchange.isPathChecked then return true end
-  exchange.isPathChecked, exchange.path_safety = true, paths.classify()
-  if exchange.path_safety == "resolved" then req.set_uri(exchange.path, false, true) end
-  return exchange.path_safety ~= "unsafe"
-end
-
 local function value_of(name, exchange)
-  return name == "uri" and exchange.path
-    or name == "host" and exchange.hostname
+  return name == "host" and exchange.hostname
     or name == "scheme" and exchange.client.scheme
     or name == "remote_addr" and exchange.client.text
     or name:find("^http_.*_") and headers.of_variable(name)
@@ -63,19 +65,43 @@ local function value_of(name, exchange)
     or ""
 end
 
-function filters.when(filter, exchange)
-  local name = filter.variable
-  if (name == "uri" or name == "request_uri") and not is_path_safe(exchange) then return 400 end
-  if name == "remote_addr" and not exchange.client.hex then return 403 end
-  local value = value_of(name, exchange)
-  if expressions.matches(value, filter.regex, "") == filter.isNegated then
-    if name ~= "request_uri" or filter.filters[1].location then return end
-    -- Also match the normalized path, so that "/%6Detrics" cannot bypass a rule that denies "/metrics".
-    value = templates.escaped_path(exchange.path) .. var.is_args .. (var.args or "")
-    if expressions.matches(value, filter.regex, "") == filter.isNegated then return end
+-- Many frameworks ignore case, so a path that is denied is also denied in capitals.
+local function path_values_of(filter, path)
+  local values, first = paths.readings(path), filter.filters[1]
+  local denies = first.type == "sources" or first.type == "answer" and first.status >= 400
+  for index = 1, denies and not filter.isNegated and path:find("%u") and #values or 0 do
+    values[#values + 1] = values[index]:lower()
   end
-  local outer, groups = exchange.groups, expressions.groups(value, filter.regex)
-  if groups and groups[1] ~= nil then exchange.groups, groups.areEncoded = groups, name ~= "uri" end
+  return values
+end
+
+-- A condition on the path holds if it holds for any path that the backend may see, so that neither "/%6Detrics" nor
+-- "/metrics;x" bypasses a rule that denies "/metrics".
+local function values_of(filter, exchange)
+  local name = filter.variable
+  if name == "uri" then return path_values_of(filter, exchange.path) end
+  local values = { value_of(name, exchange) }
+  if name ~= "request_uri" or filter.filters[1].location then return values end
+  for _, reading in ipairs(paths.readings(exchange.path)) do
+    values[#values + 1] = paths.encoded(paths.decoded(reading)) .. var.is_args .. (var.args or "")
+  end
+  return values
+end
+
+function filters.when(filter, exchange)
+  local name, value = filter.variable, nil
+  local is_path = name == "uri"
+  if (is_path or name == "request_uri") and not canonical_path(exchange) then return 400 end
+  if name == "remote_addr" and not exchange.client.hex then return 403 end
+  for _, each in ipairs(values_of(filter, exchange)) do
+    if expressions.matches(is_path and paths.decoded(each) or each, filter.regex, "") ~= filter.isNegated then
+      value = each
+      break
+    end
+  end
+  if not value then return end
+  local outer, groups = exchange.groups, (is_path and expressions.path_groups or expressions.groups)(value, filter.regex)
+  if groups and groups[1] ~= nil then exchange.groups, groups.areVerbatim = groups, not is_path end
   for _, each in ipairs(filter.filters) do
     local status = filters[each.type](each, exchange)
     if status then return status end
@@ -85,6 +111,7 @@ end
 
 function filters.requestHeaders(filter, exchange)
   if filter.removesAllSpellings then headers.strip(filter.remove) end
+  if filter.set then headers.strip_other_spellings(filter.set) end
   change_headers(filter, request_header, function(name, value)
     if name:lower() == "host" then exchange.host = value or exchange.host else req.set_header(name, value) end
   end)
@@ -99,7 +126,11 @@ function filters.redirect(filter, exchange)
   local port = tostring(filter.port or default_ports[filter.scheme] or exchange.client.port)
   local authority = (filter.hostname or exchange.hostname) .. (port == default_ports[scheme] and "" or ":" .. port)
   local uri = var.request_uri
-  if filter.path then uri = templates.escaped_path(rewrite_path(filter.path, exchange)) .. var.is_args .. (var.args or "") end
+  if filter.path then
+    local path = rewrite_path(filter.path, exchange)
+    if not path then return 400 end
+    uri = path .. var.is_args .. (var.args or "")
+  end
   ngx.header.location = scheme .. "://" .. authority .. uri
   return filter.status
 end
@@ -107,10 +138,8 @@ end
 function filters.rewrite(filter, exchange)
   exchange.host = filter.hostname or exchange.host
   if not filter.path then return end
-  local path = rewrite_path(filter.path, exchange)
-  -- A capture can introduce path traversal: "/files(.*)" captures "../secret" from "/files../secret".
-  if paths.has_traversal(path) then return 400 end
-  req.set_uri(path, false, true)
+  exchange.rewrittenPath = rewrite_path(filter.path, exchange)
+  if not exchange.rewrittenPath then return 400 end
   if not filter.query then return end
   local new, old = templates.query(filter.query.template, exchange), filter.query.keepsOld and var.args or ""
   req.set_uri_args(new .. (new ~= "" and old ~= "" and "&" or "") .. old)
@@ -172,10 +201,10 @@ end
 
 -- A subrequest shares the headers of its request, so they are changed there until `exchanges.apply_auth`.
 local function set_auth_headers(filter, exchange)
-  local uri, method = var.request_uri, var.request_method
+  local uri, method = paths.request_uri(exchange), var.request_method
   local values = {
-    forwarded = "",
-    proxy = "",
+    ["x-sent-from"] = "nginx-ingress-controller",
+    ["x-original-uri"] = uri,
     ["x-original-url"] = exchange.client.scheme .. "://" .. (var.http_host or "") .. uri,
     ["x-original-method"] = method,
     ["x-forwarded-method"] = method,
@@ -197,15 +226,15 @@ local function forward_cookies(exchange)
 end
 
 function filters.externalAuth(filter, exchange)
-  -- The authentication service would see the raw path, while the backend would receive the normalized path.
-  if exchange.path_safety == "resolved" then return 400 end
+  -- The authentication service may decide by the path.
+  if not canonical_path(exchange) then return 400 end
   exchange.externalAuth = filter
   local checks_password = exchange.basicAuth and not exchange.skipsBasicAuth
   exchange.skipsExternalAuth = clients.is_within(exchange.client, filter.exempt) or filter.isAlternative and checks_password
   if exchange.skipsExternalAuth then return end
   exchange.authUri, exchange.authHost = templates.url(filter.uri, exchange), templates.url(filter.hostname, exchange)
   -- A variable must not escape from the path that the plan has resolved.
-  if paths.has_traversal(ngx.unescape_uri(exchange.authUri:match("^[^?]*"))) then return 400 end
+  if paths.has_traversal(exchange.authUri:match("^[^?]*")) then return 400 end
   exchange.authEndpoints = endpoints.of(filter.backend)
   set_auth_headers(filter, exchange)
   table.insert(exchange.onResponse, function()

@@ -1,7 +1,9 @@
 -- Caches routing results by host and path until the table changes. LuaJIT does not compile the short loops of a route
 -- lookup, and a cache hit avoids those loops.
 local entries = require("entries")
+local expressions = require("expressions")
 local match = require("match")
+local paths = require("paths")
 local var = ngx.var
 
 -- Clients choose the hosts and paths, so the number of cache entries and the length of a cached path are limited.
@@ -35,14 +37,32 @@ function hosts.of(site_prefix, header)
   return host
 end
 
+-- Returns the route and the canonical path, or nil and a status code. If all paths of the host have the same route, no
+-- spelling of a path can bypass anything, and no path is returned.
 function hosts.candidate(host)
   if host.sole_candidate then return host.sole_candidate end
-  local path = var.uri
-  if host.paths[path] then return host.paths[path] end
-  local candidate, depends_on = match.candidate(host.site_prefix, host.name, path)
-  if depends_on == "host" then host.sole_candidate = candidate end
-  if depends_on == "path" and #path <= length_max then host.paths[path], count = candidate, count + 1 end
-  return candidate
+  local raw = paths.raw()
+  if host.paths[raw] then return host.paths[raw], raw end
+  local path = paths.canonical(raw)
+  expressions.begin()
+  local candidate, depends_on, is_ambiguous = match.candidate(host.site_prefix, host.name, paths.decoded(path or "/"))
+  if candidate and depends_on == "host" then
+    host.sole_candidate = candidate
+    return candidate
+  end
+  if not path or is_ambiguous then return nil, 400 end
+  if not candidate then return nil, 404 end
+  -- The route's own path may contain any character.
+  local head = candidate.path.type == "regex" and "" or paths.slice(path, 1, #candidate.path.value)
+  local readings = paths.readings(path:sub(#head + 1))
+  for index = 2, #readings do
+    local other, _, is_other_ambiguous = match.candidate(host.site_prefix, host.name, paths.decoded(head .. readings[index]))
+    if other ~= candidate or is_other_ambiguous then return nil, 400 end
+  end
+  if depends_on == "path" and path == raw and #readings == 1 and #raw <= length_max then
+    host.paths[raw], count = candidate, count + 1
+  end
+  return candidate, path
 end
 
 local ingress_sites = { http = "site 80 ", https = "site 443 " }

@@ -16,6 +16,14 @@ local function path_matches(expected, path)
   return matches(path, value, expected.guardedPrefix)
 end
 
+-- Many frameworks ignore case and a trailing slash.
+local function resembles(expected, path)
+  if expected.type == "regex" then return false end
+  local value, lowered = expected.value:lower():gsub("/$", ""), path:lower()
+  if expected.type == "exact" then return lowered == value or lowered == value .. "/" end
+  return path_matches({ type = "prefix", value = value }, lowered)
+end
+
 local function all_match(expected, actual, to_single)
   for _, each in ipairs(expected) do
     local value = rawget(actual, each.name)
@@ -57,18 +65,22 @@ local function request_matches(candidate)
 end
 
 -- `site_prefix` is "site PORT ". If no candidate of the hostname matches, the search continues with its wildcards. The
--- second result is what the match depended on: only the "host", also the "path", or other parts of the "request".
+-- second result is what the match depended on: only the "host", also the "path", or other parts of the "request". The
+-- third is true if the backend may take the decoded `path` for that of a more specific route with access control.
 function match.candidate(site_prefix, hostname, path)
-  local name, labels, depends_on = hostname, 0, "host"
-  expressions.begin()
+  local name, labels, depends_on, resembled_length = hostname, 0, "host", -1
   while name do
     local candidates = entries.get(site_prefix .. name)
     for index = 1, candidates and #candidates or 0 do
       local each = candidates[index]
       if depends_on == "host" and (each.path.type ~= "prefix" or each.path.value ~= "") then depends_on = "path" end
-      if path_matches(each.path, path) and host_matches(each, hostname, labels) then
+      local is_match = path_matches(each.path, path)
+      if (is_match or each.isProtected and resembles(each.path, path)) and host_matches(each, hostname, labels) then
         if each.method or each.headers or each.query or each.addresses then depends_on = "request" end
-        if request_matches(each) then return each, depends_on end
+        if request_matches(each) then
+          if is_match then return each, depends_on, resembled_length > (each.path.type == "regex" and 0 or #each.path.value) end
+          resembled_length = math.max(resembled_length, #each.path.value)
+        end
       end
     end
     name, labels = entries.wider(name), labels + 1

@@ -33,17 +33,15 @@ function proxy.route(port, site_prefix, sni_prefix)
   if sni_prefix and match.is_misdirected(sni_prefix, host.name) then return reject(421) end
   local forwarded = clients.forwarded(port)
   if forwarded then host = hosts.for_scheme(host, header, forwarded.scheme) end
-  local candidate = hosts.candidate(host)
-  if not candidate then return reject(404) end
-  -- If all paths of a host have the same route, path traversal cannot bypass anything.
-  local path_safety = host.sole_candidate and "clear" or paths.classify()
-  if path_safety == "unsafe" then return reject(400) end
+  local candidate, path = hosts.candidate(host)
+  if not candidate then return reject(path) end
   local rule = candidate.rule
   local target = endpoints.weighted(rule.targets)
-  local is_fast_path = header and path_safety == "clear" and not (target.filters or rule.timeouts or rule.retry or rule.session)
+  local is_fast_path = header and (not path or path == paths.raw())
+    and not (target.filters or rule.timeouts or rule.retry or rule.session)
   if is_fast_path and not forwarded and endpoints.of(target.backend) then return target.backend end
   local client = forwarded or clients.direct(port)
-  pending = { client = client, hostname = host.name, path = var.uri, path_safety = path_safety, candidate = candidate, target = target }
+  pending = { client = client, hostname = host.name, path = path, candidate = candidate, target = target }
   return "slow"
 end
 
