@@ -7,7 +7,7 @@ import { admissionSwitches } from "#kube/contracts/admission-plugins.ts";
 
 test("each plugin that a setting names can be disabled, and Trivet's own remain", async (t) => {
   async function pluginsThatRun(disabledAdmission: string[]): Promise<Set<string>> {
-    const api = testServer({ disabledAdmission });
+    const api = testServer({ enabledAdmission: Object.keys(admissionSwitches), disabledAdmission });
     t.after(() => api.close());
     await api.ready();
     await jsonClient(api)("POST", "/api/v1/namespaces/default/configmaps", { metadata: { name: "a" } });

@@ -20,6 +20,7 @@ import {
 } from "./certificates.ts";
 import { claimResize } from "./claim-resize.ts";
 import { deviceClaims } from "./device-claims.ts";
+import { denyServiceExternalIPs, serviceExternalAddresses } from "./external-addresses.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { nodeDeclaredFeatures, podResize, podTopologyLabels } from "./pod-node.ts";
 import { podSecurity } from "./pod-security/pod-security.ts";
@@ -73,10 +74,12 @@ export function admissionPlugins(options: {
     clusterTrustBundleAttest(authorizer),
     certificateSubjectRestriction,
     defaultIngressClassPlugin(registry),
+    denyServiceExternalIPs,
     podTopologyLabels(registry),
     nodeDeclaredFeatures(registry),
     podResize(registry),
     ...options.extra,
+    serviceExternalAddresses(authorizer),
     rbacEscalation(options),
     policyParameters(registry, authorizer),
     mutatingAdmissionPolicy(registry, authorizer),

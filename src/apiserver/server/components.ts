@@ -6,6 +6,7 @@ import { Aggregator } from "./aggregation/aggregator.ts";
 import { RemoteCaller } from "./aggregation/remote-caller.ts";
 import { RemoteServices } from "./aggregation/remote-services.ts";
 import { AdmissionChain } from "#apiserver/admission/admission.ts";
+import { optionalPlugins } from "#kube/contracts/admission-plugins.ts";
 import { admissionPlugins, unreadableRulesCheck } from "#apiserver/admission/chain.ts";
 import type { ApiCore } from "./api-core.ts";
 import { createAuthenticator, createAuthorizer } from "#apiserver/auth/access.ts";
@@ -71,7 +72,9 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     metrics: admissionMeter.ofPlugins,
     hasControllers: options.hasControllers ?? false,
     extra: options.extraAdmission ?? [],
-  }).filter(({ name }) => !options.disabledAdmission?.includes(name));
+  })
+    .filter(({ name }) => !optionalPlugins.includes(name) || options.enabledAdmission?.includes(name))
+    .filter(({ name }) => !options.disabledAdmission?.includes(name));
   const core: ApiCore = {
     backend,
     clock,

@@ -65,6 +65,8 @@ export interface ApiServerOptions {
   checkHost?: (host: string) => void;
   /** Plugins of other packages. They run before policies and webhooks. */
   extraAdmission?: readonly AdmissionPlugin[];
+  /** The names of optional admission plugins to run. */
+  enabledAdmission?: readonly string[] | undefined;
   /** The names of admission plugins to leave out. */
   disabledAdmission?: readonly string[] | undefined;
   /** May throw a StatusError to refuse the eviction of a running pod from the node. */

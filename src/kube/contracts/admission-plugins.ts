@@ -9,6 +9,7 @@ export const admissionSwitches: Readonly<Record<string, string | undefined>> = {
   DefaultIngressClass: undefined,
   DefaultStorageClass: undefined,
   DefaultTolerationSeconds: "pod-failover does not apply to new pods",
+  DenyServiceExternalIPs: undefined,
   LimitRanger: undefined,
   MutatingAdmissionPolicy: "mutating policies are ignored",
   MutatingAdmissionWebhook: "mutating webhooks are ignored",
@@ -28,6 +29,9 @@ export const admissionSwitches: Readonly<Record<string, string | undefined>> = {
   ValidatingAdmissionPolicy: "validating policies are ignored",
   ValidatingAdmissionWebhook: "validating webhooks are ignored",
 };
+
+/** The plugins that run only if `enable-admission-plugins` names them. */
+export const optionalPlugins: readonly string[] = ["DenyServiceExternalIPs"];
 
 export function admissionWarnings(node: string, disabled: readonly string[] = []): string[] {
   return disabled.flatMap((name) => {

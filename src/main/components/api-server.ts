@@ -162,6 +162,7 @@ function nodeOptions(
     },
     serviceCidr: identity.settings.serviceCidr,
     nodePorts: nodePortRangeOf(identity),
+    enabledAdmission: flags["enable-admission-plugins"],
     disabledAdmission: flags["disable-admission-plugins"],
     hasControllers: !node.apiOnly,
     advertise: { address: identity.address, port: node.apiPort },

@@ -62,6 +62,7 @@ async function optionsOf(flags: Flags): Promise<Omit<ControlPlaneOptions, "contr
         privateKey: read(required(flags, "service-account-signing-key-file")),
         acceptedKeys: flags["service-account-key-file"]?.map(read) ?? [],
       },
+      enabledAdmission: flags["enable-admission-plugins"],
       disabledAdmission: disabledPlugins(flags),
       enforcesFlowControl: flags["enable-priority-and-fairness"] ?? true,
       configuredAuth: await authOf(flags, issuer, reloader),

@@ -52,7 +52,7 @@ export const apiServerSettings = section("API server", "control-plane", "at rest
   "enable-admission-plugins": setting(
     "<names>",
     admissionPlugins,
-    "admission plugins that must exist; all of Trivet's are enabled by default",
+    "admission plugins to turn on; only DenyServiceExternalIPs is off by default",
   ),
   "disable-admission-plugins": setting(
     "<names>",
