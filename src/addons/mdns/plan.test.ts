@@ -77,6 +77,15 @@ test("only valid .local names with an address are published, and mistakes are re
   ]);
 });
 
+test("names from which clients configure themselves are never published", () => {
+  const result = plan([
+    ingress("a", ["wpad.local", "autodiscover.office.local", "wpad-docs.local"], ["192.0.2.1"]),
+    service("b", "WPAD.local,isatap.local", ["192.0.2.9"]),
+  ]);
+  assert.deepEqual(published(result), ["wpad-docs.local 192.0.2.1"]);
+  assert.equal(problems(result).filter((each) => each.includes("reserved")).length, 4);
+});
+
 test("a name stays with its namespace, also while it has no address", () => {
   const rival = service("a", "web.local", ["192.0.2.9"]);
   const first = plan([ingress("b", ["web.local"], ["192.0.2.1"])]);

@@ -1,5 +1,5 @@
 /** Computes the table of names that the nodes answer, and the reasons why others are not published. Pure. */
-import { isLocalName, localNameOfHost, reportOf } from "#kube/contracts/mdns.ts";
+import { isLocalName, isReservedLocalName, localNameOfHost, reportOf } from "#kube/contracts/mdns.ts";
 import type { NameTable } from "#kube/contracts/mdns.ts";
 import { formatIp, parseIp } from "#kube/kinds/ip.ts";
 import { familyOf } from "#kube/kinds/ip-families.ts";
@@ -92,6 +92,7 @@ function defectOf(request: NameRequest, lanAddresses: string[], clusterDomain: s
   const { object, name, addresses } = request;
   if (name.startsWith("*")) return "mDNS has no wildcards";
   if (!isLocalName(name)) return "it is not a valid DNS name that ends in .local";
+  if (isReservedLocalName(name)) return "the name is reserved, because clients trust it automatically";
   if (`.${name}`.endsWith(`.${clusterDomain}`)) return "it is in the cluster's own DNS domain";
   if (object.kind === "Service" && (object["spec"] as { type?: string }).type !== "LoadBalancer")
     return `${namesAnnotation} requires a Service of type LoadBalancer`;

@@ -57,6 +57,11 @@ export function isLocalName(name: string): boolean {
   );
 }
 
+/** Clients look these names up automatically, and take their proxy, router or mail server from the result. */
+export function isReservedLocalName(name: string): boolean {
+  return /^(wpad|isatap|autodiscover|autoconfig|localhost)\./.test(name);
+}
+
 /** Returns the name under which a host's own responder, such as Avahi, publishes the host. */
 export function localNameOfHost(hostname: string): string {
   return `${hostname.split(".")[0]!.toLowerCase()}.local`;
