@@ -13,7 +13,9 @@ import { findProcess } from "#lab/node-process.ts";
 import { identifyProcess, signal, waitForExit } from "#lab/processes.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
 import { waitTimeoutMs, python, waitFor } from "../harness/harness.ts";
+import { client, dig, fixedPortClient } from "./clients.ts";
 import { iptablesFirewall, nftablesFirewall } from "./firewalls.ts";
+import { checkIsolatedAddress, checkPerimeter } from "./isolation.ts";
 
 const dir = "/tmp/trivet-network-e2e";
 const node = process.execPath;
@@ -282,6 +284,12 @@ test("VXLAN is accepted only from current nodes, and other networks can share it
   await eventually(async () => assert.equal(await requestFromPod("c1", ip("a1"), 8080), `a1 ${ip("c1")}`));
 });
 
+test("other machines reach only what is published, unless their network may route to pods", (t) =>
+  checkPerimeter(t, { lab, ip, publish, eventually }));
+
+test("an address can be isolated while the policies are unknown", () =>
+  whileHanging(["n1"], () => checkIsolatedAddress({ lab, ip, requestFromPod, requestFromHost })));
+
 test("checksum offload is disabled on the tunnel", async () => {
   const script = `const { hasChecksumOffload } = await import("${source}/../../src/network/kernel/offload.ts");
     console.log(["lo", "trivet-vxlan"].map(hasChecksumOffload).join())`;
@@ -363,6 +371,8 @@ test("a NetworkPolicy allows only the listed peers and the node's probes", async
   assert.match(await requestFromPod("a1", ip("c1"), 8080), /^c1 /, "replies are not new connections");
   const lookUp = ["timeout", "5", "busybox", "nslookup", "web.default.svc.cluster.local", "10.43.0.10"];
   assert.match((await inPod("c1", lookUp)).stdout, /10\.43\.0\.100/);
+  // The nodes have no upstream server, so a forwarded query fails.
+  assert.deepEqual([await outsideLookup("c1"), await outsideLookup("a1")], ["NXDOMAIN", "SERVFAIL"]);
   assert.equal(await requestFromPod("a1", "10.43.0.10", 10_250), "host");
   assert.equal(await requestFromPod("c1", "10.43.0.10", 10_250), "", "only DNS is exempt at the DNS address");
   await publish();
@@ -379,6 +389,7 @@ test("other nodes answer for a node that hangs, despite firewalls and a policy t
   await assertClusterDns("c1");
   await whileHanging(["n3"], async () => {
     await assertClusterDns("c1");
+    await eventually(async () => assert.equal(await outsideLookup("c1"), "NXDOMAIN"));
     const direct = await inPod("c1", dig("10.42.1.1"));
     assert.match(direct.stdout, /timed out/, "the policy still applies to another node's own address");
   });
@@ -582,8 +593,9 @@ async function assertLookups(run: (argv: string[]) => Promise<{ stdout: string }
   for (const argv of queries) assert.equal((await run(argv)).stdout, "10.43.0.100\n", argv.join(" "));
 }
 
-function dig(server: string, flags: string[] = []): string[] {
-  return ["dig", "+short", "+tries=1", "+time=2", ...flags, `@${server}`, "web.default.svc.cluster.local"];
+async function outsideLookup(pod: string): Promise<string | undefined> {
+  const { stdout } = await inPod(pod, ["dig", "+tries=1", "+time=4", "@10.43.0.10", "outside.example"]);
+  return /status: (\w+)/.exec(stdout)?.[1];
 }
 
 /** Starts a dnsmasq that answers every query with 192.0.2.53. */
@@ -606,15 +618,6 @@ async function whileHanging(hosts: string[], check: () => Promise<void>): Promis
   } finally {
     for (const each of processes) signal(each, "SIGCONT");
   }
-}
-
-function client(address: string, port: number, protocol = "tcp"): string[] {
-  if (protocol === "tcp") return ["timeout", "2", "busybox", "nc", address, String(port)];
-  return [python, "-IS", `${source}/ask.py`, address, String(port)];
-}
-
-function fixedPortClient(address: string, port: number, sourcePort: number): string[] {
-  return [...client(address, port, "udp"), String(sourcePort)];
 }
 
 async function requestFromPod(pod: string, address: string, port: number, protocol = "tcp"): Promise<string> {
@@ -641,6 +644,7 @@ interface PublishOptions {
   /** The names of pods and nodes. */
   without?: string[];
   vxlanFilter?: "on" | "off";
+  directRouting?: string;
   policies?: object[];
   /** If set, adds the Service "moving" with these pods. */
   moving?: string[];
@@ -652,6 +656,7 @@ interface PublishOptions {
 async function publish({
   without = [],
   vxlanFilter = "on",
+  directRouting,
   policies = [],
   moving,
   ranges = [],
@@ -661,7 +666,7 @@ async function publish({
     "/api/v1/configmaps": [
       {
         metadata: { name: "trivet-settings", namespace: "kube-system" },
-        data: { "vxlan-filter": vxlanFilter },
+        data: { "vxlan-filter": vxlanFilter, "direct-routing": directRouting },
       },
     ],
     "/api/v1/nodes": lab.hosts

@@ -12,6 +12,8 @@ import { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { prepareCni } from "#network/cni/node-cni.ts";
 import { removeNetwork, startNetwork } from "#network/manager/start.ts";
+import { hostRunner } from "#network/kernel/tools.ts";
+import { DnsAccess } from "#network/policy/dns-access.ts";
 import { DnsFrontend } from "#network/dns/frontend.ts";
 import { startNodeDns } from "#network/dns/node-dns.ts";
 
@@ -55,7 +57,9 @@ const cni = await prepareCni({
   logger,
 });
 const frontend = new DnsFrontend({ dnsServiceIP: "10.43.0.10", nodeIP, clock: systemClock, logger });
+const dnsAccess = new DnsAccess({ clusterCidr: "10.42.0.0/16", run: hostRunner, clock: systemClock, logger });
 const network = await startNetwork({
+  dnsAccess,
   client,
   nodeName,
   nodeIP,
@@ -78,6 +82,7 @@ const dns = startNodeDns(frontend, {
   clusterDomain: "cluster.local",
   dnsServiceIP: "10.43.0.10",
   upstreams: [],
+  mayForward: dnsAccess.mayForward,
   avoids: (ip) => reachability.avoidance.covers(ip),
   clock: systemClock,
   logger,

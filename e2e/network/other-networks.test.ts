@@ -153,7 +153,10 @@ describe("third-party network plugins", { skip }, () => {
       const inAgent = ["exec", "-n", "kube-system", "daemonset/cilium", "--", "sh", "-c", enter];
       assert.match(await kubectl.ok(inAgent), /inet 10\.42\.0\./);
       await kubectl.ok(["exec", "web", "--", "nslookup", "kubernetes.default.svc.cluster.local"]);
-      assert.doesNotMatch(await shell("nft list tables; ss -ltn"), /trivet(?!-api|-dns)|:10256|:10249/);
+      assert.doesNotMatch(
+        await shell("nft list tables; ss -ltn"),
+        /trivet(?!-api|-dns|-perimeter)|:10256|:10249/,
+      );
 
       // If no shims are running, reset does not stop the pods through containerd.
       await lab.mustRun("n1", [launcher, "stop"], options);

@@ -1,7 +1,7 @@
 /** Declares the keys of the ConfigMap kube-system/trivet-settings. A setting without a key has its default. */
 import { succeeds } from "#lib/base/errors.ts";
 import { parseRanges } from "#kube/kinds/ip-ranges.ts";
-import { formatIp, parseIp } from "#kube/kinds/ip.ts";
+import { formatCidr, formatIp, parseCidr, parseIp } from "#kube/kinds/ip.ts";
 import { isTimeZone } from "#kube/kinds/time-zone.ts";
 import { parseDurationMs } from "#lib/base/duration.ts";
 import { errorsFor, onOff, textType, valueIn } from "./config-key.ts";
@@ -33,6 +33,12 @@ export const clusterSettings = {
     key: "vxlan-filter",
     description: "Accepts the pod network's VXLAN packets only from the addresses of current nodes",
     ...onByDefault,
+  }),
+  directRouting: setting<string | undefined>({
+    key: "direct-routing",
+    description: "The networks outside the cluster that may route to pod IPs and cluster IPs; none if unset",
+    type: { expected: "CIDRs, separated by commas", parse: canonicalCidrs, format: String },
+    default: undefined,
   }),
   volumeTrash: setting<string>({
     key: "volume-trash",
@@ -172,6 +178,11 @@ export function retentionMs(text: string): number {
 
 function setting<T>(declared: ConfigKey<T>): ConfigKey<T> {
   return declared;
+}
+
+function canonicalCidrs(text: string): string | undefined {
+  const cidrs = text.split(",").map((each) => parseCidr(each.trim()));
+  return cidrs.every((each) => each !== undefined) ? cidrs.map(formatCidr).join() : undefined;
 }
 
 function canonicalIp(text: string): string | undefined {

@@ -22,7 +22,7 @@ import { readHostLayout } from "#cluster/state/host-layout.ts";
 import { readNodeSettings, readRegistryLogins } from "#cluster/state/node-settings.ts";
 import { writeSandboxState } from "#cluster/state/sandbox-state.ts";
 import type { SandboxState } from "#cluster/state/sandbox-state.ts";
-import { wildcardAddress } from "#kube/kinds/ip-families.ts";
+import { familiesIn, wildcardAddress } from "#kube/kinds/ip-families.ts";
 import { limitBandwidth } from "#network/cni/bandwidth.ts";
 import type { ReachabilityTracker } from "#network/liveness/reachability-tracker.ts";
 import { type Network, startNetwork } from "#network/manager/start.ts";
@@ -54,6 +54,9 @@ import type { ApiClient } from "#kube/client/types.ts";
 import { kubernetesVersion } from "#lib/base/version.ts";
 import { type NodeCni, prepareCni } from "#network/cni/node-cni.ts";
 import type { DnsFrontend } from "#network/dns/frontend.ts";
+import { recordForwarding } from "#network/kernel/sysctls.ts";
+import { hostRunner } from "#network/kernel/tools.ts";
+import { DnsAccess } from "#network/policy/dns-access.ts";
 import { type NodeDns, startNodeDns } from "#network/dns/node-dns.ts";
 import { tunnel } from "#network/wireguard/tunnel.ts";
 import { startBalancerOnDemand } from "#network/load-balancer/on-demand.ts";
@@ -109,6 +112,8 @@ interface ComponentContext extends NodeComponentsOptions {
   containerd: Containerd;
   client: ApiClient;
   dnsServiceIP: string;
+  /** Undefined if an external CNI plugin enforces the policies. */
+  dnsAccess: DnsAccess | undefined;
   metrics: Record<"agent" | "proxy" | "dns", Metrics>;
 }
 
@@ -137,10 +142,14 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   // Running pods need DNS, so it starts before containerd and the kubelet.
   const frontend = options.dnsFrontend ?? startDnsFrontend(options);
   const { dnsServiceIP } = frontend.options;
-  const dns = lifecycle.add(
-    "DNS",
-    startClusterDns(frontend, { ...options, client, dnsServiceIP, metrics, paths }),
-  );
+  const { clusterCidr } = settings;
+  const dnsAccess =
+    settings.cni === "none"
+      ? undefined
+      : new DnsAccess({ clusterCidr, run: hostRunner, clock: systemClock, logger });
+  const shared = { ...options, client, dnsServiceIP, dnsAccess, metrics, paths };
+  const dns = lifecycle.add("DNS", startClusterDns(frontend, shared));
+  recordForwarding(familiesIn(clusterCidr));
   requireMountPoints();
   await mountFixedPaths(paths.dataDir);
   const cniOptions = { paths, layout: readHostLayout(paths.dataDir), isExternal: settings.cni === "none" };
@@ -155,7 +164,7 @@ async function addNodeComponents(options: NodeComponentsOptions): Promise<NodeCo
   await containerd
     .withRestarts(() => options.migrations.run("containerd"))
     .catch((error: unknown) => logger.warn("failed to migrate containerd's data", { error: String(error) }));
-  const node: ComponentContext = { ...options, paths, cni, containerd, client, dnsServiceIP, metrics };
+  const node: ComponentContext = { ...shared, cni, containerd };
 
   // Components stop in reverse order of registration. The networking components start after the kubelet, because they
   // use its Service watch. Their group is registered first, so that they also stop after it.
@@ -341,6 +350,7 @@ async function startPodNetwork(node: ComponentContext, kubelet: Agent, dns: Node
     onRepeatedFailure: (message) => kubelet.sandboxProbe.reportNetworkFailure(message),
     stopSandboxes: (ids) => stopSandboxes(containerd.socket, ids),
     machines: node.machines,
+    dnsAccess: node.dnsAccess,
     configureCni: node.cni.configure,
     cniDataDir: paths.cniData,
     clock: systemClock,
@@ -354,6 +364,7 @@ function startClusterDns(
     identity,
     client,
     dnsServiceIP,
+    dnsAccess,
     metrics,
     machines: reachability,
     paths,
@@ -368,6 +379,7 @@ function startClusterDns(
     clusterDomain: identity.settings.clusterDomain,
     dnsServiceIP,
     upstreams: hostNameServers,
+    mayForward: dnsAccess?.mayForward,
     settingsFile: paths.dnsSettings,
     hostAddress: process.env["TRIVET_LAB_MACHINE_ADDRESS"] ?? identity.address,
     hostSearches: async () => (await readHostDns()).searches,

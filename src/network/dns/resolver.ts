@@ -19,6 +19,8 @@ export interface ResolverOptions {
   /** Returns false until the view is complete. Until then, a name that is missing from the view may still exist. */
   isSynced: () => boolean;
   forwarder: Forwarder;
+  /** Whether the client may resolve names outside the zone. Resolves with undefined if that is unknown. */
+  mayForward?: ((client: string) => Promise<boolean | undefined>) | undefined;
   router?: () => Router | undefined;
   /** Returns the client's search domains in order, if they are known and autopath is enabled. */
   searchPathOf?: (client: string) => Promise<readonly string[] | undefined> | undefined;
@@ -63,6 +65,9 @@ export function createResolver(options: ResolverOptions): MessageHandler {
   };
 }
 
+/** The options for the lookups of one client. */
+type Lookups = ResolverOptions & { client: string };
+
 interface Request {
   query: Query;
   limitBytes: number;
@@ -78,7 +83,7 @@ function answer(
   const write = (reply: Reply): Buffer => writeReply(query, reply, limitBytes);
   const result = route(query, options);
   if (result.kind === "forward")
-    return options.forwarder.resolve(query, result.servers).then((forwarded) => {
+    return forward(query, result.servers, client, options).then((forwarded) => {
       const hasFailed = forwarded === undefined || !isAnswer(forwarded.readUInt8(3) & 0xf);
       // Pods first try a Service's name with the host's search domains, and musl ends its search at a failure.
       if (hasFailed && query.question.name.toLowerCase().includes(`.${options.zone.clusterDomain}.`))
@@ -88,7 +93,7 @@ function answer(
     });
   if (!options.isSynced()) return write(failure);
   if (result.kind !== "records" && result.kind !== "unknown-name")
-    return complete(query, result, options).then(write);
+    return complete(query, result, { ...options, client }).then(write);
   if (result.kind === "records")
     return write({
       rcode: "NOERROR",
@@ -100,7 +105,7 @@ function answer(
   const nxdomain: Reply = { rcode: "NXDOMAIN", authoritative: true, answers: [], authorities };
   const searched = options
     .searchPathOf?.(client)
-    ?.then((path) => path && walkSearchPath(query, path, options));
+    ?.then((path) => path && walkSearchPath(query, path, { ...options, client }));
   return searched?.then((found) => write(found ?? nxdomain)) ?? write(nxdomain);
 }
 
@@ -111,7 +116,7 @@ function answer(
 async function walkSearchPath(
   query: Query,
   [first, ...rest]: readonly string[],
-  options: ResolverOptions,
+  options: Lookups,
 ): Promise<Reply | undefined> {
   const { name } = query.question;
   if (!name.toLowerCase().endsWith(`.${first}`)) return undefined;
@@ -128,17 +133,29 @@ async function walkSearchPath(
   return undefined;
 }
 
+/**
+ * The only way to the forwarder. A forbidden name does not exist, because after a refusal, musl would not try the rest
+ * of its search path.
+ */
+async function forward(
+  query: Query,
+  servers: readonly string[] | undefined,
+  client: string,
+  { mayForward, forwarder }: ResolverOptions,
+): Promise<Buffer | undefined> {
+  const isAllowed = mayForward === undefined || (await mayForward(client));
+  if (isAllowed === undefined) return undefined;
+  return isAllowed
+    ? forwarder.resolve(query, servers)
+    : writeReply(query, { ...failure, rcode: "NXDOMAIN" }, tcpSizeBytesMax);
+}
+
 function route({ question }: Query, { router, view, zone }: ResolverOptions): ZoneResult {
   return (router?.() ?? resolve)(question, view, zone);
 }
 
 /** Repeats the query for another name, inside or outside the zone. */
-function lookUp(
-  query: Query,
-  name: string,
-  options: ResolverOptions,
-  aliasesLeft = aliasesMax,
-): Promise<Reply> {
+function lookUp(query: Query, name: string, options: Lookups, aliasesLeft = aliasesMax): Promise<Reply> {
   const subquery = withQueryName(query, name);
   return complete(subquery, route(subquery, options), options, aliasesLeft);
 }
@@ -147,7 +164,7 @@ function lookUp(
 async function complete(
   query: Query,
   result: ZoneResult,
-  options: ResolverOptions,
+  options: Lookups,
   aliasesLeft = aliasesMax,
 ): Promise<Reply> {
   const reply = (rcode: Reply["rcode"], answers: Answer[] = []): Reply => ({
@@ -181,7 +198,7 @@ async function complete(
       );
     }
     case "forward": {
-      const forwarded = await options.forwarder.resolve(query, result.servers);
+      const forwarded = await forward(query, result.servers, options.client, options);
       if (forwarded === undefined) return failure;
       const rcode = forwarded.readUInt8(3) & 0xf;
       if (rcode === rcodes.NOERROR) return reply("NOERROR", decode(forwarded).answers);

@@ -46,6 +46,7 @@ const view: ZoneView = {
 };
 
 let synced = true;
+let mayForward: boolean | undefined = true;
 let upstreamQueries = 0;
 let port = 0;
 const closers: (() => Promise<void>)[] = [];
@@ -76,6 +77,7 @@ before(async () => {
       view,
       zone: { clusterDomain: "cluster.local", dnsServiceIP: "10.43.0.10", ttlSeconds: 5 },
       isSynced: () => synced,
+      mayForward: async () => mayForward,
       forwarder: new Forwarder({
         upstreams: [`${address}:${upstreamPort}`],
         clock: systemClock,
@@ -102,6 +104,26 @@ test("a Service's address is returned authoritatively, with the query's letter c
     reply.answers!.map((answer) => [answer.name, "data" in answer && answer.data]),
     [["Web.shop.svc.cluster.local", "10.43.0.100"]],
   );
+});
+
+test("no name of a restricted or unknown client reaches an upstream server", async (t) => {
+  t.after(() => (mayForward = true));
+  const lookUp = async (name: string) => {
+    const { rcode, answers } = await queryOverUdp({ questions: [{ type: "A", name }] });
+    return [rcode, ...answers!.map(({ type }) => type)].join(" ");
+  };
+  const before = upstreamQueries;
+  for (const [access, rcode] of [
+    [false, "NXDOMAIN"],
+    [undefined, "SERVFAIL"],
+  ] as const) {
+    mayForward = access;
+    assert.equal(await lookUp("secret.example"), rcode);
+    assert.equal(await lookUp("1.2.0.192.in-addr.arpa"), rcode);
+    assert.equal(await lookUp("docs.shop.svc.cluster.local"), "NOERROR CNAME");
+    assert.equal(await lookUp("web.shop.svc.cluster.local"), "NOERROR A");
+  }
+  assert.equal(upstreamQueries, before);
 });
 
 test("an unknown name returns NXDOMAIN with the zone's SOA", async () => {

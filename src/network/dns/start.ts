@@ -15,6 +15,7 @@ import type { Upstreams } from "./forwarder.ts";
 import type { MessageHandler } from "./listener.ts";
 import { dnsMeter } from "./meter.ts";
 import { createResolver } from "./resolver.ts";
+import type { ResolverOptions } from "./resolver.ts";
 import type { SearchPaths } from "./search-paths.ts";
 import { watchSearchPaths } from "./search-paths.ts";
 import { watchSettings } from "./settings-watch.ts";
@@ -40,6 +41,7 @@ export interface DnsOptions {
   hostSearches?: () => Promise<readonly string[]>;
   /** Returns true if the address is on an unreachable node. */
   avoids: (ip: string) => boolean;
+  mayForward?: ResolverOptions["mayForward"];
   clock: Clock;
   random?: Random;
   logger: Logger;
@@ -93,6 +95,7 @@ export function startDns(options: DnsOptions): DnsServer {
     zone: { clusterDomain, dnsServiceIP, hostAddress: options.hostAddress, ttlSeconds },
     isSynced: () => informers.every((informer) => informer.synced),
     forwarder,
+    mayForward: options.mayForward,
     router: () => router,
     searchPathOf: (address) => searchPaths?.of(address),
     clock,

@@ -1,5 +1,5 @@
 /**
- * Deletes the conntrack entries that the caller selects. The constants are from linux/netfilter/nfnetlink_conntrack.h.
+ * Lists and deletes conntrack entries. The constants are from linux/netfilter/nfnetlink_conntrack.h.
  */
 import { setImmediate } from "node:timers/promises";
 
@@ -59,6 +59,27 @@ export async function deleteFlows(filter: FlowFilter, isStale: (flow: Flow) => b
       deleteEntry(deleteSocket, family, entry);
     if (++count % entriesPerYield === 0) await setImmediate();
   }
+}
+
+/** Returns the original addresses of the connections that have had a reply. */
+export function listAnsweredFlows(
+  family: IpFamily,
+  protocol: FlowFilter["protocol"],
+): { source: string; destination: string }[] {
+  using socket = new KernelSocket("netfilter");
+  const filter = { family, protocol, onlyUnanswered: false };
+  const request = {
+    type: messages.get,
+    family: families[family],
+    dump: true,
+    attributes: encodeFilter(filter),
+  };
+  return [...netlinkRequest(socket, request)].flatMap(({ attributes: entry }) => {
+    const source = addressOf(filter, entry.get(entryAttr.original)!, "source")?.ip;
+    const destination = addressOf(filter, entry.get(entryAttr.original)!, "destination")?.ip;
+    const isAnswered = (entry.get(entryAttr.status)!.readUInt32BE() & seenReply) !== 0;
+    return source && destination && isAnswered ? { source, destination } : [];
+  });
 }
 
 /** The kernel filters by protocol since Linux 5.8, and by status since 5.15. */

@@ -22,6 +22,7 @@ import { parseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import type { Runner } from "./tools.ts";
 import { readIptables } from "./iptables-tool.ts";
+import { configuredSysctl } from "./sysctl-config.ts";
 
 const forwarding = "/proc/sys/net/ipv4/ip_forward";
 /** The kernel overwrites this sysctl whenever `ip_forward` changes. */
@@ -34,6 +35,7 @@ const bridged = {
 const localnet = "/proc/sys/net/ipv4/conf/all/route_localnet";
 const closeWaitTimeout = "/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_close_wait";
 const ipv6Devices = "/proc/sys/net/ipv6/conf";
+const ipv6Forwarding = `${ipv6Devices}/all/forwarding`;
 
 export async function loadBridgeFilter(run: Runner, logger: Logger): Promise<void> {
   if (existsSync(bridged.IPv4)) return;
@@ -53,12 +55,27 @@ export async function loadBridgeFilter(run: Runner, logger: Logger): Promise<voi
   }
 }
 
+/** Call this before a CNI plugin can run, because the bridge plugin also enables forwarding. */
+export function recordForwarding(families: readonly IpFamily[]): void {
+  if (families.includes("IPv4") && read(forwarding) === "0")
+    saveOriginals({ [forwarding]: "0", [redirects]: read(redirects) });
+  if (families.includes("IPv6") && kernelHasIPv6() && read(ipv6Forwarding) === "0")
+    saveOriginals({ [ipv6Forwarding]: "0" });
+}
+
+/** Whether the host did not forward before Trivet, and is not configured to. Requires `recordForwarding`. */
+export function isForwardingForPodsOnly(family: IpFamily): boolean {
+  const keys = [`net.${family.toLowerCase()}.conf.all.forwarding`].concat(
+    family === "IPv4" ? "net.ipv4.ip_forward" : [],
+  );
+  const original = readOriginals()[family === "IPv4" ? forwarding : ipv6Forwarding];
+  return original === "0" && (configuredSysctl(keys) ?? "0") === "0";
+}
+
 /** Idempotent. It is called repeatedly, because firewalls apply their own sysctls when they reload. */
 export function setSysctls(families: readonly IpFamily[]): void {
-  if (families.includes("IPv4") && read(forwarding) === "0") {
-    saveOriginals({ [forwarding]: "0", [redirects]: read(redirects) });
-    writeFileSync(forwarding, "1");
-  }
+  recordForwarding(families);
+  if (families.includes("IPv4") && read(forwarding) === "0") writeFileSync(forwarding, "1");
   if (families.includes("IPv6")) enableIPv6Forwarding();
   for (const family of families) if (existsSync(bridged[family])) enableSysctl(bridged[family]);
   extendCloseWaitTimeout();
@@ -146,16 +163,15 @@ export function setDeviceIPv6(device: string, isEnabled: boolean): void {
  * enabled forwarding.
  */
 function enableIPv6Forwarding(): void {
-  const path = `${ipv6Devices}/all/forwarding`;
   if (!kernelHasIPv6()) throw new Error("the cluster has IPv6 CIDRs, but IPv6 is disabled in this kernel");
-  if (read(path) !== "0" && readOriginals()[path] === undefined) return;
+  if (readOriginals()[ipv6Forwarding] === undefined) return;
   for (const device of readdirSync(ipv6Devices)) {
     const acceptRaPath = `${ipv6Devices}/${device}/accept_ra`;
     if (/^(all$|default$|lo$|veth|trivet)/.test(device) || read(acceptRaPath) !== "1") continue;
     saveOriginals({ [acceptRaPath]: "1" });
     writeFileSync(acceptRaPath, "2");
   }
-  enableSysctl(path);
+  enableSysctl(ipv6Forwarding);
 }
 
 function enableSysctl(path: string, value = "1"): void {

@@ -43,7 +43,7 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
     );
 
   const context = await prepareNetwork(options, "none");
-  const { nodes, ranges, routing, rangeMonitor } = context;
+  const { nodes, ranges, perimeter, routing, rangeMonitor } = context;
   const { families, localhostNodePorts } = context.node;
   const node = { ...context.node, podDevicePrefixes, hasExternalCni: true };
   const proxy = options.hasExternalProxy ? undefined : startProxy({ ...context, node });
@@ -51,6 +51,7 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
   function onTransaction(): void {
     proxy?.repair();
     storagePorts.repair();
+    perimeter.repair();
     options.onNftablesChange?.();
   }
   function onPoll(): void {
@@ -73,7 +74,7 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
     if (addresses(current) !== addresses(old)) burst.trigger((current ?? old)!.metadata.name);
   });
   return {
-    ready: Promise.resolve(proxy?.ready).then(() => setRouteLocalnet(localhostNodePorts)),
+    ready: Promise.all([proxy?.ready, perimeter.ready]).then(() => setRouteLocalnet(localhostNodePorts)),
     nodes,
     // The plugin enforces NetworkPolicies.
     protect: () => storagePorts.protect(),
@@ -85,7 +86,13 @@ export async function startExternalCniNetwork(options: NetworkOptions): Promise<
       burst.cancel();
       nodes.stop();
       ranges.close();
-      await Promise.all([proxy?.close(), storagePorts.close(), peerReconciler.close(), rangeMonitor.close()]);
+      await Promise.all([
+        proxy?.close(),
+        storagePorts.close(),
+        perimeter.close(),
+        peerReconciler.close(),
+        rangeMonitor.close(),
+      ]);
       routing[Symbol.dispose]();
       peerMonitor.close();
     },

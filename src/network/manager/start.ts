@@ -4,6 +4,7 @@
  * rules are in place.
  */
 import { rm } from "node:fs/promises";
+import { dirname } from "node:path";
 
 import { equalJson } from "#lib/base/json.ts";
 import type { Metrics } from "#lib/base/metrics.ts";
@@ -41,11 +42,20 @@ import type { PeerMonitor } from "#network/liveness/peer-monitor.ts";
 import { startMasquerade } from "#network/proxy/masquerade.ts";
 import { watchNetfilter } from "#network/nftables/netfilter-watch.ts";
 import { unroutableNodes } from "#network/overlay/pod-cidrs.ts";
+import { perimeterTable } from "#network/perimeter/compile-perimeter.ts";
+import { closePerimeter, PerimeterGuard } from "#network/perimeter/perimeter.ts";
+import type { DnsAccess } from "#network/policy/dns-access.ts";
 import { PolicyController } from "#network/policy/policies.ts";
 import { ProblemReporter } from "#network/state/problem-reporter.ts";
 import { startProxy } from "#network/proxy/proxy.ts";
 import { removeTable } from "#network/nftables/ruleset-applier.ts";
-import { loadBridgeFilter, restoreSysctls, setRouteLocalnet, setSysctls } from "#network/kernel/sysctls.ts";
+import {
+  loadBridgeFilter,
+  recordForwarding,
+  restoreSysctls,
+  setRouteLocalnet,
+  setSysctls,
+} from "#network/kernel/sysctls.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import type { NetfilterWatch } from "#network/nftables/netfilter-watch.ts";
 import type { ServiceProxy } from "#network/proxy/proxy.ts";
@@ -91,6 +101,8 @@ export interface NetworkOptions {
   relayDevice?: string | undefined;
   /** Records which other nodes respond to this node's pings. */
   machines: ReachabilityTracker;
+  /** Is told which pods may resolve names outside the cluster. */
+  dnsAccess?: DnsAccess | undefined;
   /** Writes the CNI configuration. */
   configureCni: (settings: CniSettings) => Promise<void>;
   /** The directory in which host-local records allocated addresses. */
@@ -149,8 +161,12 @@ export async function prepareNetwork(options: NetworkOptions, cni?: "none") {
   };
   await loadBridgeFilter(run, logger);
   if (!node.localhostNodePorts) setRouteLocalnet(false);
+  recordForwarding(node.families);
+  const perimeterOptions = { ...options, run, node, hasExternalCni: cni === "none" };
+  await closePerimeter(perimeterOptions);
   setSysctls(node.families);
   const nodes = createInformer<Node>({ client, clock, logger, resource: resources.nodes });
+  const ranges = new AddedServiceCidrs({ client, clock, logger, node, nodes });
   const routing = new RoutingWatch(overlayNames.device);
   const settings = {
     clusterCidr,
@@ -163,7 +179,8 @@ export async function prepareNetwork(options: NetworkOptions, cni?: "none") {
     run,
     node,
     nodes,
-    ranges: new AddedServiceCidrs({ client, clock, logger, node, nodes }),
+    ranges,
+    perimeter: new PerimeterGuard(perimeterOptions, ranges),
     routing,
     rangeMonitor: new RangeMonitor({ client, clock, logger, node, nodes, nodeIP, settings, routing }),
   };
@@ -188,7 +205,7 @@ class NetworkManager implements Network {
   readonly #nodeBurst: BurstTrigger;
   readonly #loops: Record<"overlay" | "firewall" | "sandboxes", Reconciler>;
   /** The CNI configuration, and therefore the first pod, waits for these steps. */
-  readonly #pending = new Set(["services", "firewall"] as const);
+  readonly #pending = new Set(["perimeter", "services", "firewall"] as const);
   #peerMonitor: PeerMonitor | undefined;
   #extraPorts: readonly number[] = [];
   #mdnsDevices: readonly string[] = [];
@@ -200,7 +217,7 @@ class NetworkManager implements Network {
     this.#context = context;
     this.nodes = nodes;
     this.#proxy = (context.hasExternalProxy ? startMasquerade : startProxy)(context);
-    this.#policies = new PolicyController(context);
+    this.#policies = new PolicyController({ ...context, recordDir: dirname(context.cniDataDir) });
     this.#storagePorts = new StoragePortGuard(context);
     this.#sourceFilter = new SourceFilter(context);
     // After a boot, the addresses that host-local has recorded are free.
@@ -234,6 +251,7 @@ class NetworkManager implements Network {
         this.#policies.repair();
         this.#storagePorts.repair();
         this.#sourceFilter.repair();
+        context.perimeter.repair();
         context.onNftablesChange?.();
       },
       onForeignChange: () => {
@@ -250,6 +268,10 @@ class NetworkManager implements Network {
       // Heartbeats change Nodes all the time; only these parts matter here.
       if (!equalJson(networkFields(current), networkFields(old)))
         this.#nodeBurst.trigger((current ?? old)!.metadata.name);
+    });
+    void context.perimeter.ready.then(() => {
+      this.#pending.delete("perimeter");
+      this.#loops.overlay.trigger();
     });
     this.#proxy.ready.then(() => {
       this.#pending.delete("services");
@@ -285,6 +307,7 @@ class NetworkManager implements Network {
       this.#policies,
       this.#storagePorts,
       this.#sourceFilter,
+      this.#context.perimeter,
       ...Object.values(this.#loops),
       this.#podCidrReporter,
       this.#context.rangeMonitor,
@@ -384,7 +407,7 @@ export async function removeNetwork(run: Runner = hostRunner): Promise<void> {
     () => reconcileFirewalls(run, undefined),
     () => removeHostPorts(run),
     async () => setRouteLocalnet(false),
-    ...[serviceTable, policyTable, dnsTable]
+    ...[serviceTable, policyTable, dnsTable, perimeterTable]
       .flatMap((tableOf) => ipFamilies.map(tableOf))
       .map((table) => () => removeTable(run, table)),
     () => removeStorageGuard(run),

@@ -52,7 +52,7 @@ test("the whole table is rewritten after a failure, or after another process rem
 });
 
 test("the IPv6 table is not considered lost after the last NetworkPolicy is deleted", async () => {
-  let desired = compileIPv6Ban([{ metadata: { uid: "1", name: "deny", namespace: "shop" } }]);
+  let desired = compileIPv6Ban(true);
   let written: Ruleset | undefined;
   const run = async () => {
     written = desired;
@@ -63,7 +63,7 @@ test("the IPv6 table is not considered lost after the last NetworkPolicy is dele
   const applier = new RulesetApplier(run, silentLogger, readHandle);
   await applier.apply(desired);
 
-  desired = compileIPv6Ban([]);
+  desired = compileIPv6Ban(false);
   assert.equal(await applier.apply(desired), "changed");
   assert.equal(applier.isLost(), false);
   assert.doesNotMatch(renderRuleset(desired), /drop/);

@@ -8,7 +8,8 @@
  * A policy that cannot be applied fails closed: it isolates the pods that it selects, and allows nothing.
  *
  * As in other implementations, some traffic is always allowed: established connections, a node to its own pods
- * (probes), a pod to itself, and DNS at the Service IPs that this node serves.
+ * (probes), a pod to itself, and DNS at the Service IPs that this node serves. The DNS server itself applies the
+ * policies to names outside the cluster (dns-access.ts).
  */
 import { type IpFamily, filterByFamily } from "#kube/kinds/ip-families.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
@@ -99,12 +100,12 @@ const linkLocalDrops = ["saddr fe80::/10", "daddr fe80::/10", "daddr ff00::/8"].
  * Drops IPv6 between pods of an IPv4-only cluster while any policy exists. Such traffic can only use link-local or
  * self-assigned addresses.
  */
-export function compileIPv6Ban(policies: readonly NetworkPolicy[]): Ruleset {
+export function compileIPv6Ban(hasPolicies: boolean): Ruleset {
   const ruleset = emptyRuleset(policyTable("IPv6"));
   ruleset.chains.set("forward", {
     hook: "type filter hook forward priority -20; policy accept;",
     // Never empty: RulesetApplier treats an empty first chain as a table that another process has flushed.
-    rules: [policies.length > 0 ? `iifname "${overlay.bridge}" drop` : "accept"],
+    rules: [hasPolicies ? `iifname "${overlay.bridge}" drop` : "accept"],
   });
   return ruleset;
 }

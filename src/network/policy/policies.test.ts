@@ -1,16 +1,20 @@
 /** Tests when NetworkPolicy enforcement lets the containers of a new pod start. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { isDeepStrictEqual } from "node:util";
 
 import { jsonClient, testServer } from "#apiserver/server/server.test-support.ts";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
 import { createClient } from "#kube/client/client.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import { controlPlaneNodeUser } from "#kube/contracts/node-identity.ts";
 import * as resources from "#kube/kinds/resources.ts";
+import type { Runner } from "#network/kernel/tools.ts";
 import type { Node, Pod } from "#network/state/objects.ts";
+import { DnsAccess } from "./dns-access.ts";
 import { PolicyController } from "./policies.ts";
 import { SandboxAddresses } from "./sandbox-addresses.ts";
 
@@ -39,18 +43,59 @@ test("a selected pod does not start while nftables rejects the table", async (t)
   assert.match(await attempt("selected"), /goto ingress-pod\/10\.42\.0\.2/);
 });
 
-test("only static pods start before the policies are known, and are isolated afterwards", async (t) => {
-  const { state, protect, advance } = await start(t, false);
-  await Promise.all([
-    assert.rejects(protect("selected", "10.42.0.2"), /not yet read them/),
-    protect("selected", "10.42.0.3", true),
-    advance(6000),
+test("only static pods start before the policies are known, and are isolated until then", async (t) => {
+  const { state, protect, advance, during, dnsAccess } = await start(t, false);
+  await during(assert.rejects(protect("selected", "10.42.0.2"), /not yet read them/));
+  const written = await during(protect("selected", "10.42.0.3", true));
+  for (const direction of ["egress", "ingress"])
+    assert.ok(written.includes(`${direction}-pods { 10.42.0.3 : drop }`), written);
+  const clients = ["10.42.0.3", "10.42.0.4", "10.42.1.4", "192.0.2.1"];
+  assert.deepEqual(await during(Promise.all(clients.map(dnsAccess.mayForward))), [
+    undefined,
+    true,
+    undefined,
+    true,
   ]);
   state.isReachable = true;
   await until(async () => {
     await advance(1000);
     return state.written.includes("goto ingress-pod/10.42.0.3");
   }, "the rules of the static pod");
+  assert.equal(await dnsAccess.mayForward("10.42.0.3"), true);
+});
+
+test("without the API, a static pod is not isolated if its namespace was known to have no policy", async (t) => {
+  const first = await start(t, true);
+  await first.during(first.protect("selected", "10.42.0.2"));
+  const { protect, during } = await start(t, false, first.recordDir);
+  assert.equal(await during(protect("selected", "10.42.0.3", true, "kube-system")), "");
+  assert.match(await during(protect("selected", "10.42.0.4", true)), /10\.42\.0\.4 : drop/);
+});
+
+test("a static pod without a mirror pod stays isolated after a restart", async (t) => {
+  const first = await start(t, true);
+  await first.during(first.protect("selected", "10.42.0.3", true));
+  const { protect, during } = await start(t, true, first.recordDir);
+  assert.match(await during(protect("selected", "10.42.0.2")), /goto ingress-pod\/10\.42\.0\.3/);
+});
+
+test("outside names follow the egress policies of local and remote pods", async (t) => {
+  const { protect, during, addRemotePod, addPolicy, advance, dnsAccess } = await start(t, true);
+  await addPolicy("closed", { podSelector: { matchLabels: { app: "closed" } }, policyTypes: ["Egress"] });
+  await addRemotePod("closed", "10.42.1.2");
+  await addRemotePod("open", "10.42.1.3");
+  await during(protect("closed", "10.42.0.2"));
+  await during(protect("open", "10.42.0.3"));
+  const expect = (expected: (boolean | undefined)[]) =>
+    until(async () => {
+      await advance(100);
+      const clients = ["10.42.0.2", "10.42.0.3", "10.42.1.2", "10.42.1.3", "10.42.1.4"];
+      return isDeepStrictEqual(await during(Promise.all(clients.map(dnsAccess.mayForward))), expected);
+    }, `the access ${expected.join()}`);
+  await expect([false, true, false, true, undefined]);
+  const to = [{ namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "kube-system" } } }];
+  await addPolicy("dns", { podSelector: {}, egress: [{ to, ports: [{ protocol: "UDP", port: 53 }] }] });
+  await expect([true, true, true, true, undefined]);
 });
 
 test("a policy's port name also refers to the port of a sidecar", async (t) => {
@@ -117,7 +162,7 @@ function pod(uid: string, app: string, resourceVersion = "1"): Pod {
   };
 }
 
-async function start(t: TestContext, isReachable: boolean) {
+async function start(t: TestContext, isReachable: boolean, recordDir = temporaryDirectory(t)) {
   const clock = new SimulatedClock();
   const api = testServer({ clock });
   await api.ready();
@@ -130,33 +175,42 @@ async function start(t: TestContext, isReachable: boolean) {
     },
     userAgent: "test",
   });
-  await jsonClient(api)("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {
-    metadata: { namespace: "default", name: "only-metrics" },
-    spec: {
-      podSelector: { matchLabels: { app: "selected" } },
-      ingress: [
-        { from: [{ podSelector: { matchLabels: { app: "client" } } }], ports: [{ port: "metrics" }] },
-      ],
-    },
+  const addPolicy = (name: string, spec: object) =>
+    jsonClient(api)("POST", "/apis/networking.k8s.io/v1/namespaces/default/networkpolicies", {
+      metadata: { name },
+      spec,
+    });
+  await addPolicy("only-metrics", {
+    podSelector: { matchLabels: { app: "selected" } },
+    ingress: [{ from: [{ podSelector: { matchLabels: { app: "client" } } }], ports: [{ port: "metrics" }] }],
   });
   await jsonClient(api)("POST", "/api/v1/namespaces/default/serviceaccounts", {
     metadata: { name: "default" },
   });
   state.isReachable = isReachable;
   const nodes = createInformer<Node>({ client, clock, logger: silentLogger, resource: resources.nodes });
+  const run: Runner = async (_command, [flag], { input = "" } = {}) => {
+    const dropped = Array.from(state.written.matchAll(/egress-pods \{ (\S+) : drop/g), ([, ip]) => [
+      ip,
+      { drop: null },
+    ]);
+    if (flag === "--json") return JSON.stringify({ nftables: [{ map: { elem: dropped } }] });
+    await state.nft();
+    state.written += input;
+    return "";
+  };
+  const common = { clock, logger: silentLogger, run, readHandle: () => 1n };
+  const clusterCidr = "10.42.0.0/16";
+  const dnsAccess = new DnsAccess({ ...common, clusterCidr, readSubnets: () => ["10.42.0.1/24"] });
   const policies = new PolicyController({
+    ...common,
     client,
-    clock,
-    logger: silentLogger,
     nodes,
-    node: { name: "n1", families: ["IPv4"], clusterCidr: "10.42.0.0/16", ownServiceIPs: [] },
-    readHandle: () => 1n,
-    async run(_command, _args, { input = "" } = {}) {
-      await state.nft();
-      state.written += input;
-      return "";
-    },
+    node: { name: "n1", nodeIP: "192.0.2.1", families: ["IPv4"], clusterCidr, ownServiceIPs: [] },
+    recordDir,
+    dnsAccess,
   });
+  const advance = (ms: number) => clock.runUntil(clock.monotonicMs() + ms, () => 0);
   t.after(async () => {
     nodes.stop();
     await policies.close();
@@ -171,9 +225,36 @@ async function start(t: TestContext, isReachable: boolean) {
       const status = { podIP: ip, podIPs: [{ ip }] };
       assert.equal((await jsonClient(api)("PATCH", `${path}/${ip}/status`, { status })).status, 200);
     },
-    advance: (ms: number) => clock.runUntil(clock.monotonicMs() + ms, () => 0),
+    addPolicy,
+    dnsAccess,
+    recordDir,
+    advance,
+    /** Advances the clock until the work is done. */
+    async during<T>(work: Promise<T>): Promise<T> {
+      let isSettled = false;
+      void Promise.allSettled([work]).then(() => (isSettled = true));
+      await until(async () => {
+        await advance(200);
+        return isSettled;
+      }, "the work");
+      return work;
+    },
     /** Resolves when the pod may start, with the scripts that nftables has accepted by then. */
-    protect: (app: string, ip: string, isStatic = false) =>
-      policies.protect(pod(ip, app), { ips: [ip], isStatic }).then(() => state.written),
+    protect(app: string, ip: string, isStatic = false, namespace = "default") {
+      const { metadata, ...rest } = pod(ip, app);
+      return policies
+        .protect(
+          {
+            ...rest,
+            metadata: {
+              ...metadata,
+              namespace,
+              resourceVersion: isStatic ? undefined : "1",
+            } as Pod["metadata"],
+          },
+          { ips: [ip], isStatic },
+        )
+        .then(() => state.written);
+    },
   };
 }

@@ -10,19 +10,25 @@ import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
 import { servingPorts } from "#kube/kinds/core/host-ports.ts";
-import { type IpFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
-import { attemptAll } from "#network/kernel/tools.ts";
+import { type IpFamily, ipFamilies, nthAddressInCidr } from "#kube/kinds/ip-families.ts";
+import { attemptAll, nft } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { networkConditions } from "#kube/contracts/conditions.ts";
 import * as resources from "#kube/kinds/resources.ts";
 import { AliasWatch } from "./alias-watch.ts";
 import { compileIPv6Ban, compilePolicies, policyTable, selects } from "./compile-policies.ts";
 import type { PolicyNode } from "./compile-policies.ts";
+import type { DnsAccess } from "./dns-access.ts";
+import { activeAddressesOf, checkDnsClient } from "./dns-clients.ts";
+import { hasTable, isolateAddresses } from "./isolated-addresses.ts";
+import { PolicyRecord } from "./policy-record.ts";
+import { compileOverlay } from "#network/overlay/compile-overlay.ts";
 import { type populatedTableHandle, listTables } from "#network/kernel/nftables.ts";
 import { oldestFirst } from "#network/state/objects.ts";
 import type { Namespace, NetworkPolicy, Node, Pod } from "#network/state/objects.ts";
 import { ProblemReporter } from "#network/state/problem-reporter.ts";
 import { Quarantine, summarizeNftError } from "#network/nftables/quarantine.ts";
+import { renderRuleset } from "#network/nftables/ruleset.ts";
 import { RulesetApplier, removeTable } from "#network/nftables/ruleset-applier.ts";
 import { labelKeysOf } from "./pod-view.ts";
 import type { RemotePods } from "./pod-view.ts";
@@ -32,8 +38,11 @@ import { resolvesWithin } from "#lib/async/wait.ts";
 
 export interface PoliciesOptions {
   client: Client;
-  node: Omit<PolicyNode, "family"> & { families: readonly IpFamily[]; clusterCidr: string };
+  node: Omit<PolicyNode, "family"> & { nodeIP: string; families: readonly IpFamily[]; clusterCidr: string };
   nodes: Informer<Node>;
+  /** The directory of policy-record.ts. */
+  recordDir: string;
+  dnsAccess?: DnsAccess | undefined;
   clock: Clock;
   logger: Logger;
   run: Runner;
@@ -53,7 +62,11 @@ export class PolicyController {
   readonly #reconciler: Reconciler;
   readonly #burst: BurstTrigger;
   readonly #changed = new Set<string>();
-  readonly #sandboxes = new SandboxAddresses();
+  readonly #sandboxes: SandboxAddresses;
+  readonly #record: PolicyRecord;
+  /** The addresses of the static pods that are isolated because the policies are unknown. */
+  readonly #heldIPs = new Set<string>();
+  #rejected: ReadonlyMap<string, string> = new Map();
   readonly #trigger = () => this.#reconciler.trigger();
   /** Undefined until the first policy is seen. */
   #informers:
@@ -73,6 +86,8 @@ export class PolicyController {
         applier: new RulesetApplier(run, logger, options.readHandle),
         quarantine: new Quarantine(run, clock),
       }));
+    this.#record = new PolicyRecord(options.recordDir, logger);
+    this.#sandboxes = new SandboxAddresses(this.#record.staticPods());
     this.#policies = createInformer({ client, clock, logger, resource: resources.networkPolicies });
     const kind = { apiVersion: "networking.k8s.io/v1", kind: "NetworkPolicy", informer: this.#policies };
     this.#reporter = new ProblemReporter(networkConditions.policies, kind, options);
@@ -90,29 +105,42 @@ export class PolicyController {
 
   /**
    * Call it for each new sandbox in the pod network. Resolves when the pod's containers may start: no policy selects
-   * the pod, or its rules are applied. A static pod must run without the API, so it may also start if the policies are unknown.
+   * the pod, or its rules are applied. A static pod must run without the API. While the policies are unknown, it
+   * therefore starts in isolation, unless its namespace had no policy when they were last known.
    */
   async protect(pod: Pod, { ips, isStatic }: { ips: readonly string[]; isStatic: boolean }): Promise<void> {
-    const { clock, logger } = this.#options;
+    const { clock, logger, dnsAccess } = this.#options;
     const areKnown =
       this.#policies.synced || (await resolvesWithin(this.#policies.whenSynced(), protectTimeoutMs, clock));
     this.#sandboxes.release(ips);
+    if (isStatic || (areKnown && this.#informers !== undefined)) this.#sandboxes.add(trimPod(pod), ips);
+    this.#record.setStaticPods(this.#sandboxes.staticPods());
     if (!areKnown && !isStatic) throw protectionError("the node has not yet read them from the API server");
     if (areKnown && this.#informers === undefined) return;
-    this.#sandboxes.add(trimPod(pod), ips);
     this.#trigger();
-    if (!areKnown)
-      logger.warn("starting a static pod before NetworkPolicies are known", { pod: objectKey(pod) });
-    if (!this.#policies.list(pod.metadata.namespace).some((policy) => selects(policy, pod))) return;
+    dnsAccess?.forgetKernelState();
+    const { namespace } = pod.metadata;
+    const needsRules = areKnown
+      ? this.#policies.list(namespace).some((policy) => selects(policy, pod))
+      : this.#record.mayHavePolicies(namespace);
+    if (!needsRules) return;
     if (ips.length === 0) throw protectionError("the sandbox has no IP address");
+    if (!areKnown) {
+      logger.warn("isolating a static pod until NetworkPolicies are known", { pod: objectKey(pod) });
+      for (const ip of ips) this.#heldIPs.add(ip);
+    }
     this.#nextSync ??= Promise.withResolvers();
     if (!(await resolvesWithin(this.#nextSync.promise, protectTimeoutMs, clock)))
       throw protectionError("timed out waiting for the rules");
+    dnsAccess?.forgetKernelState();
   }
 
   /** Writes the rules again if another process has removed them. */
   repair(): void {
-    if (this.#tables.some(({ applier }) => applier.isLost())) this.#trigger();
+    const isHeldLost =
+      this.#heldIPs.size > 0 &&
+      !this.#options.node.families.every((family) => hasTable(this.#options, family));
+    if (isHeldLost || this.#tables.some(({ applier }) => applier.isLost())) this.#trigger();
   }
 
   async close(): Promise<void> {
@@ -130,6 +158,7 @@ export class PolicyController {
     const common = { client, clock, logger };
     const indexes = {
       label: labelKeysOf,
+      address: activeAddressesOf,
       local: ({ spec }: Pod) => (spec?.nodeName === node.name ? [node.name] : []),
     };
     const pods = createInformer<Pod>({ ...common, resource: resources.pods, transform: trimPod, indexes });
@@ -146,9 +175,15 @@ export class PolicyController {
   }
 
   async #sync(): Promise<void> {
-    const { node, run, clock } = this.#options;
-    if (!this.#policies.synced) return;
+    const { node, run, clock, dnsAccess } = this.#options;
+    if (!this.#policies.synced) return this.#isolateHeld();
+    this.#record.setNamespaces(this.#policies.list().map(({ metadata }) => metadata.namespace));
+    this.#record.setStaticPods(this.#sandboxes.staticPods());
     if (this.#informers === undefined) {
+      dnsAccess?.follow(() => true);
+      this.#heldIPs.clear();
+      this.#nextSync?.resolve();
+      this.#nextSync = undefined;
       // The last policy may have been deleted while this node was down.
       const policyTables = ipFamilies.map(policyTable);
       for (const { table } of listTables()) if (policyTables.includes(table)) await removeTable(run, table);
@@ -156,6 +191,7 @@ export class PolicyController {
     }
     const { pods, namespaces, aliases } = this.#informers;
     if (!pods.synced || !namespaces.synced) return;
+    dnsAccess?.follow((address) => this.#checkDnsClient(address));
     await (this.#aliasWait ??= resolvesWithin(aliases.whenSynced(), aliasTimeoutMs, clock));
     const aliasTargets = aliases.targets();
     for (const key of this.#changed) for (const { quarantine } of this.#tables) quarantine.release(key);
@@ -172,7 +208,7 @@ export class PolicyController {
     this.#nextSync = undefined;
     const rejected = new Map<string, string>();
     const writes = this.#tables.map(({ family, ...table }) => async () => {
-      if (!node.families.includes(family)) await table.applier.apply(compileIPv6Ban(objects[0]));
+      if (!node.families.includes(family)) await table.applier.apply(compileIPv6Ban(objects[0].length > 0));
       else
         for (const each of await applyPolicies(table, objects, { ...node, family, aliasTargets, remotePods }))
           rejected.set(...each);
@@ -182,7 +218,47 @@ export class PolicyController {
       this.#reporter.failed(error);
     });
     waiters?.resolve();
+    this.#heldIPs.clear();
+    this.#rejected = rejected;
     this.#reporter.applied(rejected);
+  }
+
+  async #isolateHeld(): Promise<void> {
+    const { node, run } = this.#options;
+    if (this.#heldIPs.size === 0) return;
+    const [waiters, ips] = [this.#nextSync, [...this.#heldIPs]];
+    this.#nextSync = undefined;
+    try {
+      for (const { family } of this.#tables)
+        if (node.families.includes(family)) await isolateAddresses(this.#options, { ...node, family }, ips);
+        else await nft(run, renderRuleset(compileIPv6Ban(true)));
+    } catch (error) {
+      waiters?.reject(protectionError(`nftables rejected the rules: ${summarizeNftError(error)}`));
+      throw error;
+    }
+    waiters?.resolve();
+  }
+
+  #checkDnsClient(client: string): boolean | undefined {
+    const { node, nodes } = this.#options;
+    const { pods, namespaces } = this.#informers!;
+    return checkDnsClient(client, {
+      policies: (namespace) => this.#policies.list(namespace),
+      rejected: this.#rejected,
+      podsAt: (address) =>
+        this.#sandboxes.merge([...pods.byIndex("local", node.name), ...pods.byIndex("address", address)]),
+      isNodeAddress(address) {
+        const { blocks = [], peers = [] } = compileOverlay(nodes.list(), node) ?? {};
+        return (
+          blocks[0]?.gatewayIP === address ||
+          [...blocks, ...peers].some(({ tunnelIP }) => tunnelIP === address)
+        );
+      },
+      dns: {
+        addresses: [...node.ownServiceIPs, nthAddressInCidr(node.clusterCidr, 1)],
+        namespaceLabels: namespaces.get("kube-system")?.metadata.labels,
+      },
+    });
   }
 }
 

@@ -4,10 +4,21 @@
  * another pod. Pure.
  */
 import type { Pod } from "#network/state/objects.ts";
+import { activeAddressesOf } from "./dns-clients.ts";
 
 export class SandboxAddresses {
   /** The started pods, by UID. */
   readonly #pods = new Map<string | undefined, Pod>();
+  /** The static pods of earlier processes. They may have ended, so each counts only while no other pod has its address. */
+  #earlier: readonly Pod[];
+
+  constructor(earlierStaticPods: readonly Pod[] = []) {
+    this.#earlier = earlierStaticPods;
+  }
+
+  staticPods(): Pod[] {
+    return [...this.#earlier, ...this.#pods.values().filter(isStatic)];
+  }
 
   add(pod: Pod, ips: readonly string[]): void {
     this.#pods.set(pod.metadata.uid, { ...pod, status: { podIPs: ips.map((ip) => ({ ip })) } });
@@ -15,12 +26,14 @@ export class SandboxAddresses {
 
   /** Forgets the previous holders of these addresses. */
   release(ips: readonly string[]): void {
+    this.#earlier = this.#earlier.filter((pod) => !addressesOf(pod).some((ip) => ips.includes(ip)));
     for (const [uid, pod] of this.#pods)
       if (addressesOf(pod).some((ip) => ips.includes(ip))) this.#pods.delete(uid);
   }
 
   /** Call this when the pod is deleted from the API. */
   remove(deleted: Pod): void {
+    this.#earlier = this.#earlier.filter((pod) => !isMirrorOf(deleted, pod));
     for (const [uid, pod] of this.#pods)
       if (uid === deleted.metadata.uid || isMirrorOf(deleted, pod)) this.#pods.delete(uid);
   }
@@ -44,7 +57,9 @@ export class SandboxAddresses {
       } else if (Number(resourceVersion) > Number(started.metadata.resourceVersion))
         own.set(uid, { ...pod, status: { ...pod.status, ...started.status } });
     }
-    return [...others, ...own.values()];
+    const taken = new Set(this.#earlier.length > 0 ? others.flatMap(activeAddressesOf) : []);
+    const earlier = this.#earlier.filter((pod) => !addressesOf(pod).some((ip) => taken.has(ip)));
+    return [...others, ...own.values(), ...earlier];
   }
 }
 
@@ -52,8 +67,12 @@ function addressesOf({ status }: Pod): string[] {
   return (status?.podIPs ?? []).flatMap(({ ip }) => ip ?? []);
 }
 
-/** A static pod has no resourceVersion, and its mirror pod has a different UID. */
+function isStatic({ metadata }: Pod): boolean {
+  return metadata.resourceVersion === undefined;
+}
+
+/** A mirror pod has a different UID than its static pod. */
 function isMirrorOf(mirror: Pod, pod: Pod): boolean {
   const identity = (each: Pod) => [each.metadata.namespace, each.metadata.name, ...addressesOf(each)].join();
-  return pod.metadata.resourceVersion === undefined && identity(mirror) === identity(pod);
+  return isStatic(pod) && identity(mirror) === identity(pod);
 }
