@@ -270,14 +270,14 @@ function inheritsWriteThrough({ provisioner, parameters = {} }: resources.Storag
 }
 
 /** Names a pod's controller instead of each of its replicas. */
-function workloadsOf(pods: readonly resources.Pod[]): string[] {
+export function workloadsOf(pods: readonly resources.Pod[]): string[] {
   return pods.map(({ metadata: { namespace, name, ownerReferences } }) => {
     const owner = ownerReferences?.find(({ controller }) => controller) ?? { kind: "Pod", name };
     return `${owner.kind} ${namespace}/${owner.name}`;
   });
 }
 
-function namesOf(kind: string, objects: readonly KubeObject[]): string[] {
+export function namesOf(kind: string, objects: readonly KubeObject[]): string[] {
   return objects.map(
     ({ metadata: { namespace, name } }) => `${kind} ${namespace ? `${namespace}/` : ""}${name}`,
   );

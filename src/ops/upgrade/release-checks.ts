@@ -13,6 +13,7 @@ import { pods } from "#kube/kinds/resources.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { runningVersion } from "#ops/service/process-control.ts";
 import { checkChangedDefaults } from "./changed-defaults.ts";
+import { checkNetwork } from "./network-checks.ts";
 import { withNodeApiClient } from "./node-api-client.ts";
 import { checkPaths } from "./path-checks.ts";
 import type { Findings } from "./steps.ts";
@@ -27,7 +28,11 @@ async function checkDefaults(dataDir: string, isCluster: boolean): Promise<Findi
   const identity = requireNode(dataDir);
   const isChecked = identity.role === "control-plane" || (identity.role === "worker" && !isCluster);
   if (!isChecked || !hasOldDefaults(runningVersion(dataDir))) return { risks: [], notes: [] };
-  const check = identity.role === "worker" ? checkControlPlane : checkCluster;
+  const check = async (client: ApiClient): Promise<Findings> => {
+    if (identity.role === "worker") return checkControlPlane(client);
+    const all = [await checkCluster(client), await checkNetwork(client, identity.settings)];
+    return { risks: all.flatMap(({ risks }) => risks), notes: all.flatMap(({ notes }) => notes) };
+  };
   try {
     const findings = await withNodeApiClient(dataDir, identity, ({ client }) => check(client));
     if (identity.settings.etcdApiPort !== undefined && replacesEtcdAuthority(dataDir))
