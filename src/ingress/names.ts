@@ -30,8 +30,6 @@ export const acmeAnnotation = "trivet.dev/acme";
 export const acmeSignatureAnnotation = "trivet.dev/acme-signature";
 /** An Ingress annotation that lists the full names of annotations to ignore, even if they restrict access. */
 export const ignoreAnnotation = "trivet.dev/ignore-annotations";
-/** On an Ingress with a wildcard host: "true" lets other namespaces claim names below the wildcard. */
-export const shareWildcardAnnotation = "trivet.dev/share-wildcard";
 /** In a Gateway's `infrastructure.annotations`: any value but "false" keeps the Gateway inside the cluster. */
 export const internalAnnotation = "trivet.dev/internal";
 

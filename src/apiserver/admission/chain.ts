@@ -21,6 +21,7 @@ import {
 import { claimResize } from "./claim-resize.ts";
 import { deviceClaims } from "./device-claims.ts";
 import { denyServiceExternalIPs, serviceExternalAddresses } from "./external-addresses.ts";
+import { hostOwnership } from "./host-ownership/plugin.ts";
 import { limitRanger } from "./limit-ranger.ts";
 import { nodeDeclaredFeatures, podResize, podTopologyLabels } from "./pod-node.ts";
 import { podSecurity } from "./pod-security/pod-security.ts";
@@ -80,6 +81,7 @@ export function admissionPlugins(options: {
     podResize(registry),
     ...options.extra,
     serviceExternalAddresses(authorizer),
+    hostOwnership(registry, hub, authorizer),
     rbacEscalation(options),
     policyParameters(registry, authorizer),
     mutatingAdmissionPolicy(registry, authorizer),

@@ -7,6 +7,7 @@
 import { on, patch } from "#control-plane/controllers/controller.ts";
 import type { Controller } from "#control-plane/controllers/controller.ts";
 import { rulesOfKeys } from "#kube/contracts/config-key.ts";
+import { parseSeniority, seniorityRecord } from "#kube/contracts/host-claims.ts";
 import { configMaps } from "#kube/kinds/resources.ts";
 import { ingressMetadata } from "../names.ts";
 import { fairShare } from "../plan/budgets.ts";
@@ -16,9 +17,9 @@ import type { View } from "../plan/view.ts";
 import { planKey, triggeredByPlans } from "./plan-source.ts";
 import type { PlanSource } from "./plan-source.ts";
 
-const metadata = { namespace: ingressMetadata.namespace, name: `${ingressMetadata.name}-hostnames` };
+const metadata = { namespace: ingressMetadata.namespace, name: seniorityRecord.name };
 export const seniorityRecordKey = keyOf({ metadata });
-const field = "hostname-claims";
+const field = seniorityRecord.key;
 export const rules = rulesOfKeys([field]);
 /** A ConfigMap is limited to 1 MiB. */
 const recordBytesMax = 900_000;
@@ -49,15 +50,6 @@ export function seniorityController(plans: PlanSource): Controller {
 export function storedSeniority(view: Pick<View, "get">): Seniority {
   const data = view.get("ConfigMap", seniorityRecordKey)?.data ?? {};
   return parseCache.getOrInsertComputed(data, () => parseSeniority(data[field] ?? ""));
-}
-
-export function parseSeniority(text: string): Seniority {
-  const lines = text.split("\n").map((line) => line.match(/\S+/g) ?? []);
-  return new Map(
-    lines
-      .filter(({ length }) => length > 1)
-      .map(([subject = "", ...holders]) => [subject, [...new Set(holders)]]),
-  );
 }
 
 /** If the record is full, the namespaces with the most claims lose entries. */

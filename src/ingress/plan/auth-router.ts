@@ -4,6 +4,7 @@
  * rules of `match.lua`. The backend can grant access to anyone, so an uncertain route is rejected and never replaced
  * with the next best match.
  */
+import { routeSubjectOf } from "#kube/contracts/host-claims.ts";
 import { httpsPort } from "../names.ts";
 import { applyFilters, parseTarget } from "./auth-target.ts";
 import type { AuthTarget } from "./auth-target.ts";
@@ -12,7 +13,6 @@ import type { StepBudget } from "./bounded-regex.ts";
 import type { Draft } from "./draft.ts";
 import type { HostGuards } from "./host-guards.ts";
 import type { Candidate, Filter, Match } from "./model.ts";
-import { routeSubjectOf } from "./owners.ts";
 import { anyHostname, covers, literalPrefixOf, unwrapRegex, coveringHostnames } from "./patterns.ts";
 import { siteKey } from "./sites.ts";
 import type { AuthRequest, Entry } from "./sites.ts";

@@ -6,13 +6,14 @@
  * TCP level. A protection is a route's access control. A port has `shownAs`, the port that clients see, only if it is
  * the NodePort of one Gateway's own Service.
  */
+import { routeSubjectOf } from "#kube/contracts/host-claims.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { httpPort, httpsPort, ingressKey } from "../names.ts";
 import { Budgets, fairShare } from "./budgets.ts";
 import { CertificateLoads } from "./certificate-loads.ts";
 import { parseHeaderLimits } from "./header-limits.ts";
 import type { Candidate, Endpoint, Frame, Port, ServerName, Stream, Table } from "./model.ts";
-import { HostnameOwners, routeSubjectOf } from "./owners.ts";
+import { HostnameOwners } from "./owners.ts";
 import type { Seniority } from "./owners.ts";
 import { anyHostname, coveringHostnames } from "./patterns.ts";
 import { siteKey } from "./sites.ts";

@@ -3,8 +3,9 @@
  * hostname is owned by the namespace that claimed (used) it first, and only the owner can configure its TLS. An Ingress
  * has no conditions, so all problems are reported as Warning events.
  */
+import { routeSubjectOf, shareWildcardAnnotation } from "#kube/contracts/host-claims.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
-import { acmeAnnotation, httpPort, httpsPort, ignoreAnnotation, shareWildcardAnnotation } from "../names.ts";
+import { acmeAnnotation, httpPort, httpsPort, ignoreAnnotation } from "../names.ts";
 import type { ProxyAddresses } from "./addresses.ts";
 import type { Backends } from "./backends.ts";
 import type { Draft } from "./draft.ts";
@@ -14,7 +15,6 @@ import { serveClaims } from "./ingress-paths.ts";
 import { parseIngress } from "./parsed-ingress.ts";
 import type { ParsedIngress } from "./parsed-ingress.ts";
 import type { Candidate } from "./model.ts";
-import { routeSubjectOf } from "./owners.ts";
 import { anyHostname, coveringHostnames } from "./patterns.ts";
 import { closedProtection, restrictsAccess } from "./sites.ts";
 import type { Entry } from "./sites.ts";

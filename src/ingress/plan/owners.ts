@@ -1,14 +1,14 @@
 /**
  * Tracks which namespace owns each hostname, so that tenants cannot hijack each other's traffic. A hostname belongs to
- * the namespace that first claimed it, by using it in an Ingress or Gateway. Other namespaces may add paths, but can
- * neither replace the owner's paths nor configure TLS.
+ * the namespace that first claimed it, by using it in an Ingress or Gateway. Admission decides whether
+ * other namespaces may add paths. They can neither replace the owner's paths nor configure TLS.
  *
  * Each plan (one computation of the routing table) passes the order of claims to the next; see
  * `control/seniority-record.ts`. An old object can be edited, so its age only orders claims that first appear in the
  * same plan.
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { shareWildcardAnnotation } from "../names.ts";
+import { sharesHostsWith, shareWildcardAnnotation } from "#kube/contracts/host-claims.ts";
 import { anyHostname, coveringHostnames } from "./patterns.ts";
 import { keyOf, namespaceOf, oldestFirst, Problem } from "./view.ts";
 
@@ -25,16 +25,11 @@ interface Claimant {
   isWeak: boolean;
 }
 
-/** Returns the subject that the namespaces of routes compete for. The hostname itself is claimed by their Gateway. */
-export function routeSubjectOf(hostname: string): string {
-  return `${hostname}/routes`;
-}
-
 export class HostnameOwners {
   readonly #recorded: Seniority;
   readonly #claims = new Map<string, Claimant[]>();
   readonly #orders = new Map<string, readonly string[]>();
-  readonly #reservations = new Map<string, KubeObject>();
+  readonly #reservations = new Map<string, KubeObject[]>();
   readonly #disputed = new Set<string>();
 
   constructor(recorded: Seniority) {
@@ -67,14 +62,16 @@ export class HostnameOwners {
    */
   reserve(wildcard: string, object: KubeObject): void {
     if (this.#recorded.get(wildcard)?.[0] === namespaceOf(object) && wildcard.split(".").length > 2)
-      this.#reservations.getOrInsert(wildcard, object);
+      this.#reservations.getOrInsert(wildcard, []).push(object);
   }
 
   reservationConflict(object: KubeObject, hostname: string): Problem | undefined {
     if (this.#reservations.size === 0 || this.#recorded.has(hostname) || hostname.includes("/"))
       return undefined;
-    const owner = this.#reservations.get(hostname.replace(/^[^.]+/, "*"));
+    const reserving = this.#reservations.get(hostname.replace(/^[^.]+/, "*")) ?? [];
+    const [owner] = reserving;
     if (owner === undefined || namespaceOf(owner) === namespaceOf(object)) return undefined;
+    if (reserving.some((each) => sharesHostsWith(each, namespaceOf(object)))) return undefined;
     this.#disputed.add(hostname);
     const message = `${hostname} is reserved by the wildcard of Ingress ${keyOf(owner)}`;
     return new Problem(

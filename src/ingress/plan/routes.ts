@@ -3,6 +3,7 @@
  * `Draft`, which collects the ingress routing table and statuses. A Gateway whose own Service has only a cluster IP is
  * also served on the nodes' addresses (`GuestGateways`).
  */
+import { routeSubjectOf } from "#kube/contracts/host-claims.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import { controllerName } from "../names.ts";
 import type { Backends } from "./backends.ts";
@@ -17,7 +18,6 @@ import { QueryCache } from "./query-cache.ts";
 import type { TranslationCache } from "./query-cache.ts";
 import { addKeyPairFile, certificateFor, terminatesTls } from "./listeners.ts";
 import type { EvaluatedListener } from "./listeners.ts";
-import { routeSubjectOf } from "./owners.ts";
 import { anyHostname, covers, intersection, coveringHostnames } from "./patterns.ts";
 import { routeQueries } from "./route-queries.ts";
 import type { RouteQuery } from "./route-queries.ts";

@@ -3,9 +3,9 @@
  * port and hostname, each with the access control (protection) that it requires. `protections.ts` applies that access
  * control later.
  */
+import { routeSubjectOf } from "#kube/contracts/host-claims.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { AuthWaivers, Candidate, ExternalAuth, Filter } from "./model.ts";
-import { routeSubjectOf } from "./owners.ts";
 import type { HostnameOwners } from "./owners.ts";
 import { isChallengePath, unwrapRegex } from "./patterns.ts";
 

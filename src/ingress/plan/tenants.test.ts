@@ -4,8 +4,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { formatSeniority, parseSeniority } from "../control/seniority-record.ts";
-import { shareWildcardAnnotation } from "../names.ts";
+import {
+  parseSeniority,
+  shareHostsAnnotation,
+  shareWildcardAnnotation,
+} from "#kube/contracts/host-claims.ts";
+import { formatSeniority } from "../control/seniority-record.ts";
 import { frameOf, gateway, gatewayClass, planAfter, planOf, route } from "./plan.test-support.ts";
 import type { Plan } from "./plan.ts";
 import { app, outcomeOf } from "./requests.test-support.ts";
@@ -68,7 +72,12 @@ test("names below a wildcard are served if they predate the recorded claims, or 
   const team = app("b/team", ["b.apps.test/"], {}, tls("*.apps.test"));
   const platform = (annotations = {}) => app("a/all", ["*.apps.test/"], annotations, tls("*.apps.test"));
   const [both, shared] = [[...platform(), ...team], platform({ [shareWildcardAnnotation]: "true" })];
-  for (const result of [afterSteps(both, both), afterSteps(shared, [...shared, ...team])]) {
+  const sharedWith = (namespace: string) => {
+    const owner = platform({ [shareHostsAnnotation]: namespace });
+    return afterSteps(owner, [...owner, ...team]);
+  };
+  assert.notEqual(outcomeOf(sharedWith("c"), "b.apps.test/", 443), "b/team");
+  for (const result of [afterSteps(both, both), afterSteps(shared, [...shared, ...team]), sharedWith("b")]) {
     assert.deepEqual(
       [outcomeOf(result, "b.apps.test/"), outcomeOf(result, "b.apps.test/", 443)],
       ["308", "b/team"],

@@ -13,6 +13,7 @@ import { pods } from "#kube/kinds/resources.ts";
 import { requireNode } from "#ops/admin-client/node-access.ts";
 import { runningVersion } from "#ops/service/process-control.ts";
 import { checkChangedDefaults } from "./changed-defaults.ts";
+import { checkIngress } from "./ingress-checks.ts";
 import { checkNetwork } from "./network-checks.ts";
 import { withNodeApiClient } from "./node-api-client.ts";
 import { checkPaths } from "./path-checks.ts";
@@ -47,7 +48,11 @@ async function checkDefaults(dataDir: string, isCluster: boolean): Promise<Findi
 
 export async function checkCluster(client: ApiClient): Promise<Findings> {
   const { risks, notes } = await checkChangedDefaults(client);
-  return { risks: [...risks, ...(await checkStaticPods(client))], notes };
+  const ingress = await checkIngress(client);
+  return {
+    risks: [...risks, ...ingress.risks, ...(await checkStaticPods(client))],
+    notes: [...notes, ...ingress.notes],
+  };
 }
 
 /** The previous release dropped two volume sources from a static pod, which left an empty source in its mirror pod. */
