@@ -14,6 +14,7 @@ import { stopSandboxes } from "#node/kubelet/cri/stop-sandboxes.ts";
 import { readHostDns } from "#node/kubelet/host-dns.ts";
 import { ensureDemoImage } from "#node/kubelet/images/images.ts";
 import { findOtherKubelet } from "#node/kubelet/other-kubelet.ts";
+import { credentialProviderDir } from "#lib/host/paths.ts";
 import { hostKubeletDir } from "#node/kubelet/paths.ts";
 import { isStatic } from "#node/kubelet/plan/static-pod.ts";
 import { systemClock, systemRandom } from "#lib/async/system-clock.ts";
@@ -281,7 +282,7 @@ function startKubelet(
     },
     staticLabels: node.labels,
     initialLabelsAndTaints: () => readNodeSettings(paths.dataDir),
-    credentialProviderDir: "/etc/trivet/credential-providers",
+    credentialProviderDir,
     registryLogins: (registry) => readRegistryLogins(paths.dataDir, registry),
     version: kubernetesVersion,
     ...(node.isMonitoredByPeers ? leaseTimes.seenByPeers : leaseTimes.alone),
