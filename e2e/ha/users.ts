@@ -65,7 +65,10 @@ export async function checkUsers(t: TestContext, lab: TestLab): Promise<void> {
   });
 
   await t.test("revocation closes watches and exec sessions on all nodes, and cannot be undone", async () => {
-    const contexts = lab.nodes.map(({ name }) => `--context=trivet-${name}`);
+    const contexts = (await alice.ok(["config", "get-contexts", "--output=name"]))
+      .match(/^trivet-\w+\.n\d$/gm)!
+      .map((name) => `--context=${name}`);
+    assert.equal(contexts.length, lab.nodes.length);
     const streams = contexts.flatMap((context) => [
       openStream(t, alice, [context, "get", "pods", "--watch"]),
       openStream(t, alice, [context, "exec", "-i", "web", "--", "sh", "-c", "echo alive; cat"]),

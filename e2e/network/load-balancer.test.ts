@@ -184,7 +184,8 @@ describe("addresses in a cluster of three", { skip }, () => {
     );
     assert.match(readFileSync(lab.kubeconfig, "utf8"), /server: https:\/\/10\.66\.0\.100:16443/);
     await lab.kubectl.ok(["get", "nodes"]);
-    await lab.kubectl.ok(["--context", "trivet-n3", "get", "nodes"]);
+    const contexts = await lab.kubectl.ok(["config", "get-contexts", "--output=name"]);
+    await lab.kubectl.ok(["--context", /^trivet-\w+\.n3$/m.exec(contexts)![0], "get", "nodes"]);
     assert.equal((await lab.status("n2")).node, "n2");
   });
 

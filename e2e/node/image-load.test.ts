@@ -107,7 +107,8 @@ describe("from a build to a pod", { skip }, () => {
       }
       const tiltfile = join(developer.project, "Tiltfile");
       await must(...developer.command("touch", tiltfile));
-      writeFileSync(tiltfile, "docker_build('shop', '.')\nk8s_yaml('shop.json')\n");
+      const sharedName = "allow_k8s_contexts('kubernetes-admin@trivet')";
+      writeFileSync(tiltfile, `${sharedName}\ndocker_build('shop', '.')\nk8s_yaml('shop.json')\n`);
       writeFileSync(join(developer.project, "shop.json"), JSON.stringify(deploymentOf("shop", "shop")));
       developer.edit("tilt 1");
       const tiltCommand = (...args: string[]) =>

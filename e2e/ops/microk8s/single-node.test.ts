@@ -121,6 +121,22 @@ configs:
     );
     assert.equal(await root("stat -c %U:%a /var/lib/ann/.kube/trivet-group.config"), "ann:600\n");
     await assert.rejects(as("ann", "trivet reset --yes"), /needs root/);
+
+    await as("ann", "cd; trivet config > .kube/config");
+    assert.doesNotMatch(await root("cat /var/lib/ann/.kube/*config"), /client-key/);
+    const listNodes = (file: string) => as("ann", `cd; kubectl --kubeconfig ${file} get nodes`);
+    await as("ann", "cd; cp .kube/config before-renewal");
+    await root("trivet certs --renew");
+    await assert.rejects(listNodes("before-renewal"), /logged in/);
+    assert.match(await listNodes(".kube/config"), /n1 +Ready/);
+    await as("ann", `cd; sed -E "/token:/s/[0-9a-f]{8}$/00000000/" .kube/config > altered`);
+    await assert.rejects(listNodes("altered"), /logged in/);
+    await root("gpasswd --delete ann trivet");
+    await assert.rejects(listNodes(".kube/config"), /logged in/);
+    await root("usermod -g trivet ann");
+    assert.match(await listNodes(".kube/config"), /n1 +Ready/);
+    await root("trivet group disable");
+    await assert.rejects(listNodes(".kube/config"), /logged in/);
   });
 
   test("a role reconciles add-ons with the YAML status, and an action waits for their workloads", async () => {

@@ -1,7 +1,7 @@
 /**
  * Builds a server's authenticator and authorizer from the built-in ones and those that the administrator configured.
  */
-import { userTokenPrefix } from "#kube/contracts/users.ts";
+import { memberTokenPrefix, userTokenPrefix } from "#kube/contracts/users.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
@@ -32,11 +32,13 @@ export function createAuthenticator(
   accounts: ServiceAccountTokens,
   configured?: ConfiguredAuth,
   verifyNode?: VerifyNode,
+  loadMemberTokens?: () => Promise<TokenAuthenticator>,
 ): Authenticator {
   return new Authenticator({
     tokens: [
       accounts,
       lazyUserTokens(core, accounts.defaultAudiences),
+      ...(loadMemberTokens ? [lazyMemberTokens(loadMemberTokens, accounts.defaultAudiences)] : []),
       ...(configured?.tokens(core.registry) ?? []),
     ],
     audiences: accounts.defaultAudiences,
@@ -53,6 +55,21 @@ function lazyUserTokens(options: UserTokenOptions, apiAudiences: readonly string
       if (!token.startsWith(userTokenPrefix)) return undefined;
       loaded ??= import("./user-tokens.ts").then(({ userTokens }) => userTokens(options, apiAudiences));
       return (await loaded).authenticate(token, audiences);
+    },
+  };
+}
+
+function lazyMemberTokens(
+  load: () => Promise<TokenAuthenticator>,
+  apiAudiences: readonly string[],
+): TokenAuthenticator {
+  let loaded: Promise<TokenAuthenticator> | undefined;
+  return {
+    async authenticate(token, requested) {
+      if (!token.startsWith(memberTokenPrefix)) return undefined;
+      const audiences = requested.filter((each) => apiAudiences.includes(each));
+      if (audiences.length === 0) return { error: "member token is valid only for the API server" };
+      return (await (loaded ??= load())).authenticate(token, audiences);
     },
   };
 }

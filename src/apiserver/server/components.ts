@@ -90,7 +90,13 @@ export function createComponents(options: ApiServerOptions, handler: HttpHandler
     checkEviction: options.checkEviction,
     kmsProblems: options.kmsProblems,
   };
-  const authenticator = createAuthenticator(core, tokens, options.configuredAuth, options.verifyNode);
+  const authenticator = createAuthenticator(
+    core,
+    tokens,
+    options.configuredAuth,
+    options.verifyNode,
+    options.loadMemberTokens,
+  );
   const flowControl = new FlowControlFilter(core, {
     maxInFlight: options.maxInFlight ?? { reading: 400, writing: 200 },
     isEnforced: options.enforcesFlowControl ?? true,

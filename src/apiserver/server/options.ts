@@ -7,6 +7,7 @@ import type { AvoidedAddresses, Clock, Logger, Random } from "#lib/base/ports.ts
 import type { VerifyNode } from "#lib/tls/server.ts";
 import type { AnyKind } from "#kube/kinds/kind.ts";
 import type { Auditor } from "#apiserver/audit/auditor.ts";
+import type { TokenAuthenticator } from "#apiserver/auth/authenticate.ts";
 import type { ConfiguredAuth } from "#apiserver/auth/access.ts";
 import type { ServiceAccountKeys } from "#apiserver/auth/service-account-tokens.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
@@ -53,6 +54,8 @@ export interface ApiServerOptions {
   configuredAuth?: ConfiguredAuth | undefined;
   /** Default: no node certificate is revoked. */
   verifyNode?: VerifyNode;
+  /** Authenticates the members of the host's groups. It is called for the first such token. Default: none is valid. */
+  loadMemberTokens?: () => Promise<TokenAuthenticator>;
   /** Default: no audit log. The caller must close the auditor. */
   auditor?: Auditor | undefined;
   /** The initial non-Kubernetes routes, such as cluster management. `ApiServer.addRoute` adds more. */

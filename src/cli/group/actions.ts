@@ -22,9 +22,7 @@ export function disableCommand(context: CommandContext): void {
   requireRoot("group disable");
   disableGroup();
   if (isGroupEnabled()) throw new Error(`failed to disable the group ${trivetGroup}: ${groupBlocker()}`);
-  context.print(
-    `The group ${trivetGroup} has no access. Its members' kubeconfigs stay valid until "trivet rotate-keys".`,
-  );
+  context.print(`The group ${trivetGroup} has no access, and its members' tokens no longer work.`);
 }
 
 /** Never call this for an existing node: its host may have a group of this name for another reason. */

@@ -6,7 +6,7 @@ import { accessSync, constants } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 import { CommanderError } from "commander";
-import { withLoopback } from "#kube/client/kubeconfig-text.ts";
+import { memberTokenPrefix } from "#kube/contracts/users.ts";
 import { hasCode } from "#lib/base/errors.ts";
 import { writeFileAtomic } from "#lib/host/files.ts";
 import { execute, executeSync } from "#lib/host/subprocess.ts";
@@ -43,22 +43,30 @@ export async function repeatAsRoot(
 }
 
 /**
- * Returns the path of a kubeconfig with the node's current credentials. Edits such as a default namespace last as long
+ * Returns the path of a kubeconfig with current credentials. Edits such as a default namespace last as long
  * as those. `read` returns undefined for an unreadable file. Rejects for a user who is not a member.
  */
 export async function memberKubeconfig(
   dataDir: string,
   read: (path: string) => string | undefined,
 ): Promise<string> {
-  const { exitCode, stdout, stderr } = await execute("sudo", sudoArguments(dataDir, ["config"]));
+  const { exitCode, stdout, stderr } = await execute(
+    "sudo",
+    sudoArguments(dataDir, ["config", "--use-loopback"]),
+  );
   if (exitCode !== 0) throw new Error(stderr.trim().replace(/^trivet: /, "") || "failed to run sudo");
-  const credentials = stdout.match(/-data: .+/g) ?? [];
-  const isCurrent = (text = ""): boolean =>
-    /^current-context: .*@trivet$/m.test(text) && credentials.every((line) => text.includes(line));
   const pathOf = (name: string): string => join(homedir(), ".kube", name);
   const own = pathOf("trivet-group.config");
-  const current = [pathOf("config"), pathOf("trivet.config"), own].find((path) => isCurrent(read(path)));
-  if (current === undefined) await writeFileAtomic(own, withLoopback(stdout), { concurrent: true });
+  function isCurrent(path: string): boolean {
+    const text = read(path) ?? "";
+    const has = (line: RegExp): boolean => text.includes(line.exec(stdout)![0]);
+    // A member who has also run "sudo trivet up" has the administrator's copy, and expects its edits to apply.
+    const hasCertificate =
+      path !== own && text.includes("client-key-data") && !text.includes(memberTokenPrefix);
+    return has(/^current-context: .+\n/m) && has(/-data: .+/) && (has(/token: .+/) || hasCertificate);
+  }
+  const current = [pathOf("config"), pathOf("trivet.config"), own].find(isCurrent);
+  if (current === undefined) await writeFileAtomic(own, stdout, { concurrent: true });
   return current ?? own;
 }
 

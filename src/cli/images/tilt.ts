@@ -1,13 +1,16 @@
 /**
  * Implements `trivet images setup-tilt`. Tilt finds the registry in the ConfigMap `local-registry-hosting`, and pushes
  * with Docker's login. It deploys only to contexts that the Tiltfile allows, or that are named like the clusters of
- * kind and similar tools. Trivet takes no such name, because a Trivet cluster may well be in production.
+ * kind and similar tools. Trivet takes no such name, because a Trivet cluster may well be in production, and each
+ * cluster's context has a name of its own.
  */
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { registryAccess } from "#addons/registry/admin-client.ts";
+import { readKubeconfig } from "#kube/client/kubeconfig.ts";
 import { registryHost } from "#kube/contracts/registry.ts";
 import { retry } from "#lib/async/wait.ts";
+import { kubeconfigPath } from "#lib/host/paths.ts";
 import { execute } from "#lib/host/subprocess.ts";
 import { toggleAddons } from "#ops/admin-client/addons.ts";
 import { invokingAccount } from "#ops/admin-client/home-files.ts";
@@ -16,7 +19,8 @@ import { requireServingNode } from "#ops/admin-client/node-access.ts";
 import { commandAs, runEngine } from "#ops/images/engines.ts";
 import type { CommandContext } from "../shared/context.ts";
 
-const allowLine = "allow_k8s_contexts('kubernetes-admin@trivet')";
+/** Earlier releases added this line, and kubeconfigs that they issued have this context for every cluster. */
+const sharedNameLine = "allow_k8s_contexts('kubernetes-admin@trivet')";
 /** The node opens the registry's port on localhost shortly after the registry has started. */
 const loginTimeoutMs = 30_000;
 
@@ -49,6 +53,7 @@ export async function setUpTilt(
     ),
   );
   await progress.step(`allowing the cluster in ${tiltfile}`, async () => {
+    const allowLine = `allow_k8s_contexts('${readKubeconfig(kubeconfigPath(dataDir)).context}')`;
     await prependLine(docker.user, resolve(tiltfile), allowLine);
     return allowLine;
   });
@@ -58,13 +63,15 @@ export async function setUpTilt(
 /** Replaces the file atomically and with the user's privileges, unless it has the line. Tilt checks at the first command. */
 async function prependLine(user: Account | undefined, path: string, line: string): Promise<void> {
   const script = `file=$(readlink -f "$1")
-    if grep -qxF -e "$2" "$file"; then exit; fi
+    if grep -qxF -e "$2" "$file" && ! grep -qxF -e "$3" "$file"; then exit; fi
     new=$(mktemp "$file.XXXXXX")
     trap 'rm -f "$new"' EXIT
     cp -p "$file" "$new"
-    echo "$2" | cat - "$file" >"$new"
+    { echo "$2"; grep -avxF -e "$2" -e "$3" "$file" || [ $? = 1 ]; } >"$new"
     mv -fT "$new" "$file"`;
-  const { exitCode, stderr } = await execute(...commandAs(user, ["sh", "-ec", script, "sh", path, line]));
+  const { exitCode, stderr } = await execute(
+    ...commandAs(user, ["sh", "-ec", script, "sh", path, line, sharedNameLine]),
+  );
   if (exitCode !== 0)
     throw new Error(`failed to add ${line} to ${path}: ${stderr.trim().split("\n").at(-1)}`);
 }

@@ -42,6 +42,6 @@ export async function configCommand(
   context: CommandContext,
   flags: { dataDir: string; useLoopback?: boolean },
 ): Promise<void> {
-  const text = (await import("#migration/microk8s/kubeconfig.ts")).microk8sKubeconfig(flags.dataDir);
+  const text = await (await import("#migration/microk8s/kubeconfig.ts")).microk8sKubeconfig(flags.dataDir);
   context.print(flags.useLoopback ? withLoopback(text) : text);
 }

@@ -5,7 +5,7 @@
 import { accessSync, constants, existsSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { withLoopback } from "#kube/client/kubeconfig-text.ts";
+import { currentTrivetCluster, withLoopback } from "#kube/client/kubeconfig-text.ts";
 import { defaultDataDir, kubeconfigPath } from "#lib/host/paths.ts";
 import type { Tool } from "#release/tools/origins.ts";
 import { provideTool } from "#release/tools/provide.ts";
@@ -54,7 +54,7 @@ function selectsServer(word: string, index: number): boolean {
  * the fallback module.
  */
 async function fallbackFor(path = ""): Promise<FallbackKubeconfig | undefined> {
-  if (!/name: trivet-/.test(readIfAllowed(path) ?? "")) return undefined;
+  if (!/name: trivet-[\w-]+\./.test(readIfAllowed(path) ?? "")) return undefined;
   return (await import("#ops/admin-client/fallback-server.ts")).findFallbackKubeconfig(path);
 }
 
@@ -67,7 +67,12 @@ export async function configCommand(
   context: CommandContext,
   flags: { dataDir: string; useLoopback?: boolean },
 ): Promise<void> {
-  const text = readFileSync(await requireKubeconfig(flags.dataDir), "utf8").trimEnd();
+  const path = await requireKubeconfig(flags.dataDir);
+  const { invokingMember, memberKubeconfigText } = await import("#ops/admin-client/member-credentials.ts");
+  const member = invokingMember();
+  const text = (
+    member ? await memberKubeconfigText(flags.dataDir, member) : readFileSync(path, "utf8")
+  ).trimEnd();
   context.print(flags.useLoopback ? withLoopback(text) : text);
 }
 
@@ -89,7 +94,7 @@ function findKubeconfig(): string | undefined {
     join(homedir(), ".kube", name),
   );
   // Check the context name, because kubectl drops the header comment when it rewrites the file.
-  const hasTrivetContext = (path: string) => /^current-context: .*\btrivet$/m.test(readIfAllowed(path) ?? "");
+  const hasTrivetContext = (path: string) => currentTrivetCluster(readIfAllowed(path) ?? "") !== undefined;
   return process.env["KUBECONFIG"] || copies.find(hasTrivetContext);
 }
 

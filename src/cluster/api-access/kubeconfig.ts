@@ -1,7 +1,7 @@
 /** Writes the node's admin kubeconfig. */
 import { rmSync } from "node:fs";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import { formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
+import { administratorName, currentTrivetCluster, formatKubeconfig } from "#kube/client/kubeconfig-text.ts";
 import { localKubeconfigPath, readApiServers } from "#cluster/state/api-servers.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import { pkiPath } from "#cluster/pki/files.ts";
@@ -10,17 +10,27 @@ import { nodePaths } from "#cluster/state/paths.ts";
 
 /**
  * The default context uses the API's virtual IP if one is set, and `ownServer` otherwise. If there is a virtual IP or
- * more than one node, each node also gets its own context.
+ * more than one node, each node also gets its own context. Without `clusterName`, the file keeps the name that it has.
  */
-export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki): void {
+export function writeKubeconfig(
+  dataDir: string,
+  ownServer: string,
+  pki: NodePki,
+  clusterName?: string,
+): void {
+  const { kubeconfig } = nodePaths(dataDir);
+  const previous = readIfExists(kubeconfig);
+  const previousName = currentTrivetCluster(previous ?? "") ?? "trivet";
+  // With the prefix, no chosen name looks like a cluster of kind or minikube, to which tools deploy without asking.
+  const name = clusterName === undefined ? previousName : `trivet-${clusterName}`;
   const { address, nodes } = readApiServers(dataDir);
   const nodeServers = Object.entries(nodes).map(
-    ([name, endpoint]) => [`trivet-${name}`, `https://${endpoint}`] as const,
+    ([node, endpoint]) => [`${name}.${node}`, `https://${endpoint}`] as const,
   );
   const write = (path: string, server: string): void => {
     const text = formatKubeconfig({
-      name: "trivet",
-      user: "kubernetes-admin",
+      name,
+      user: administratorName,
       server,
       moreServers: Object.fromEntries(nodeServers.length > 1 || address !== undefined ? nodeServers : []),
       ca: pki.trust.bundles.cluster,
@@ -29,11 +39,10 @@ export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki
     });
     if (text !== readIfExists(path)) writeFileAtomicSync(path, text);
   };
-  const { kubeconfig } = nodePaths(dataDir);
-  const previous = readIfExists(kubeconfig);
   const credentials = [pki.admin.certificate, pki.trust.bundles.cluster];
-  if (previous !== undefined && !credentials.every((pem) => previous.includes(` ${btoa(pem)}\n`)))
-    writeFileAtomicSync(outdatedCopiesMark(dataDir), "");
+  const isCurrent =
+    name === previousName && credentials.every((pem) => previous?.includes(` ${btoa(pem)}\n`));
+  if (previous !== undefined && !isCurrent) writeFileAtomicSync(outdatedCopiesMark(dataDir), "");
   if (address === undefined) {
     write(kubeconfig, ownServer);
     rmSync(localKubeconfigPath(dataDir), { force: true });
@@ -43,7 +52,7 @@ export function writeKubeconfig(dataDir: string, ownServer: string, pki: NodePki
   }
 }
 
-/** This file exists from a change of the kubeconfig's credentials until the users' copies have them too. */
+/** This file exists from a change of the kubeconfig's credentials or name until the users' copies have them too. */
 export function outdatedCopiesMark(dataDir: string): string {
   return pkiPath(dataDir, "kubeconfig-changed");
 }

@@ -3,7 +3,14 @@
 /** The first line of a kubeconfig that Trivet may overwrite. */
 export const kubeconfigHeader = "# written by trivet";
 
-/** Returns a kubeconfig with a single user. */
+export const administratorName = "kubernetes-admin";
+
+/** Returns the name of the cluster if the current context is that of a Trivet cluster, for any user. */
+export function currentTrivetCluster(kubeconfig: string): string | undefined {
+  return /^current-context: "?.*@(trivet(-[\w-]+)?)"?$/m.exec(kubeconfig)?.[1];
+}
+
+/** Returns a kubeconfig with a single user, whose entry is named like the context, so that kubeconfigs can be merged. */
 export function formatKubeconfig(options: {
   name: string;
   user: string;
@@ -56,11 +63,11 @@ export function formatKubeconfig(options: {
     ...clusters.flatMap(([cluster]) => [
       ...fieldLines({ "- name": cluster === name ? context : cluster }, "  "),
       "    context:",
-      ...fieldLines({ cluster, user, namespace }, "      "),
+      ...fieldLines({ cluster, user: context, namespace }, "      "),
     ]),
     ...fieldLines({ "current-context": context }, ""),
     "users:",
-    ...fieldLines({ "- name": user }, "  "),
+    ...fieldLines({ "- name": context }, "  "),
     "    user:",
     ...fieldLines(credentials, "      "),
     "",

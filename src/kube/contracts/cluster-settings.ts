@@ -119,6 +119,15 @@ export const clusterSettings = {
     type: textType("a time zone such as Europe/Berlin", isTimeZone),
     default: undefined,
   }),
+  clusterName: setting<string | undefined>({
+    key: "cluster-name",
+    description: "The NAME in the kubeconfig context USER@trivet-NAME; generated if unset",
+    // Labs have the contexts trivet-lab and trivet-lab-NAME.
+    type: textType('up to 40 lowercase letters, digits and "-", other than auto, lab and lab-*', (text) =>
+      /^(?!auto$|lab$|lab-)[a-z\d]([a-z\d-]{0,38}[a-z\d])?$/.test(text),
+    ),
+    default: undefined,
+  }),
   controllers: setting<string>({
     key: "controllers",
     description: "Which of Kubernetes' controllers run, including the scheduler",

@@ -81,6 +81,8 @@ export async function startApiServer(
     ...nodeOptions(node, files, verifyNode),
     backend: encryption.backend,
     auditor: audit.auditor,
+    loadMemberTokens: async () =>
+      (await import("./member-tokens.ts")).memberTokens(() => node.currentPki.pki.apiClient.key, systemClock),
     configuredAuth: await startNodeAuthentication(files, tokenIssuer(identity.settings), node),
     resourcesAdded: addonsStarted,
     extraAdmission: [

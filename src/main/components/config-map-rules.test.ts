@@ -23,6 +23,7 @@ const examples: [map: string, key: string, good: string, bad?: string][] = [
   [name, "pod-failover", "2m", "9s"],
   [name, "load-balancer-pool", "192.0.2.8/29, 2001:db8::1", "192.0.2.9-192.0.2.1"],
   [name, "cronjob-time-zone", "Asia/Tokyo", "Tokyo"],
+  [name, "cluster-name", "prod", "lab-prod"],
   ["trivet-addons", "fencing", "enabled", "true"],
   ["trivet-images", "catalogue.json", '{"images": [], "newer": 1}', '{"images": [1]}'],
   ["kube-dns", "hosts", "192.0.2.7 printer", "printer"],

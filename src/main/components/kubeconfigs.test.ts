@@ -17,6 +17,7 @@ import { requireNode } from "#ops/admin-client/node-access.ts";
 import { installKubeconfigs } from "#ops/admin-client/user-kubeconfig.ts";
 import { stoppedNode } from "#ops/setup/stopped-node.test-support.ts";
 import { maintainKubeconfigs } from "./kubeconfigs.ts";
+import type { UpdateKubeconfigs } from "./kubeconfigs.ts";
 
 const server = "https://127.0.0.1:16443";
 const read = (path: string): string => readFileSync(path, "utf8");
@@ -57,6 +58,17 @@ test("in an edited copy, only the administrator's credentials and the cluster's 
   }
 });
 
+test("a copy follows the cluster's name, which outlasts a rotation and a restart", async (t) => {
+  const { copy, original, currentPki, rotate, start, rename } = await setUp(t);
+  for (const name of ["0a1b2c3d", "prod"]) {
+    await rename(name);
+    assert.equal(read(copy), read(original));
+  }
+  await currentPki.replace(await rotate());
+  await start(currentPki.pki);
+  assert.match(read(copy), /^current-context: kubernetes-admin@trivet-prod$/m);
+});
+
 test("a certificate without its key gets no new credentials", async (t) => {
   const { copy, currentPki, renew } = await setUp(t);
   const text = read(copy).replace(btoa(currentPki.pki.admin.key), btoa(currentPki.pki.agent.key));
@@ -92,14 +104,16 @@ async function setUp(t: TestContext) {
     writeAuthorities(dataDir, await createSuccessor(readAuthorities(dataDir), Date.now()));
     return renew();
   }
+  let rename!: UpdateKubeconfigs;
   async function start(pki: NodePki): Promise<CurrentPki> {
     const currentPki = new CurrentPki(pki);
-    await maintainKubeconfigs({ dataDir, currentPki, logger: createLogger("test") }, server);
+    rename = maintainKubeconfigs({ dataDir, currentPki, logger: createLogger("test") }, server);
+    await rename();
     return currentPki;
   }
   const currentPki = await start(await renew());
   const account = { ...ownAccount(), home: join(dataDir, "home") };
   mkdirSync(account.home);
   const [copy = ""] = await installKubeconfigs(dataDir, [account], assert.fail);
-  return { dataDir, copy, original: join(dataDir, "kubeconfig"), currentPki, renew, rotate, start };
+  return { dataDir, copy, original: join(dataDir, "kubeconfig"), currentPki, renew, rotate, start, rename };
 }

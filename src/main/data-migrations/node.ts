@@ -45,4 +45,9 @@ export const nodeMigrations: readonly DataMigration<NodeMigrationContext, NodeSt
     stage: "final",
     run: async ({ dataDir }) => (await import("#migration/run/seal-migration.ts")).resealSnapshot(dataDir),
   },
+  {
+    name: "stop the group's script from printing the administrator's kubeconfig",
+    stage: "start",
+    run: async () => (await import("#release/tools/group-script-migration.ts")).removeKubeconfigShortcut(),
+  },
 ];

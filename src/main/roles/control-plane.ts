@@ -36,6 +36,7 @@ import type { ClusterServices, ControlPlaneContext, StartupPhase } from "../comp
 import { startControllers } from "../components/controllers.ts";
 import { startNodeEtcdApi } from "../components/etcd-api.ts";
 import { startFolders } from "../components/folders.ts";
+import { watchClusterName } from "../components/cluster-name.ts";
 import { maintainKubeconfigs } from "../components/kubeconfigs.ts";
 import { resignLeadership, startLocalNode } from "../components/local-node.ts";
 import { createComponentClient } from "../components/metrics.ts";
@@ -68,11 +69,16 @@ export async function startControlPlane(options: Omit<ControlPlaneContext, "mach
   await retryOnFullDisk("write the kubeconfig", node, async () =>
     writeKubeconfig(dataDir, api.url, node.currentPki.pki),
   );
-  void maintainKubeconfigs(node, api.url);
+  const updateKubeconfigs = maintainKubeconfigs(node, api.url);
+  void updateKubeconfigs();
   const renew = createNodeRenewer(node);
   const rotation = startKeyRotation(node, api, renew);
   let components = (await needsEarlyKubelet(node, api)) ? await startLocalNode(node, api) : undefined;
   await api.server.ready();
+  node.lifecycle.add(
+    "cluster name",
+    await watchClusterName(api.server.registry, logger, (name) => void updateKubeconfigs(name)),
+  );
   if (!apiOnly) await node.hostAddress.roamWhile(() => isOnlyNode(node, api));
   const services = await startServices(node, api);
 

@@ -29,7 +29,7 @@ export async function refreshMemberKubeconfig(dataDir: string): Promise<string> 
   const current = await run("sudo", sudoArguments(dataDir, ["config"]));
   const path = join(homedir(), ".kube", "microk8s.config");
   const copy = readIfExists(path) ?? "";
-  if (!current.match(/(server|-data): .+/g)?.every((line) => copy.includes(line)))
+  if (!current.match(/(server|-data|token): .+/g)?.every((line) => copy.includes(line)))
     await writeFileAtomic(path, current, { concurrent: true });
   return path;
 }

@@ -25,8 +25,10 @@ const probeTimeoutMs = 3000;
 export async function findFallbackKubeconfig(path: string): Promise<FallbackKubeconfig | undefined> {
   const text = readFileSync(path, "utf8");
   const { transport, server, cluster, servers } = parseKubeconfig(text, join(path, ".."));
-  const others = Object.entries(servers).flatMap(([name, each]) => (name.startsWith("trivet-") ? each : []));
-  if (cluster !== "trivet" || transport.ca === undefined) return undefined;
+  const others = Object.entries(servers).flatMap(([name, each]) =>
+    name.startsWith(`${cluster}.`) ? each : [],
+  );
+  if (!cluster.startsWith("trivet-") || others.length === 0 || transport.ca === undefined) return undefined;
   // The virtual IP never refuses a connection, so the tool would wait for minutes to report that the cluster is down.
   const fallback = others.includes(server) ? server : (others[0] ?? server);
   const working = await firstToSucceed([...new Set([server, ...others])], {

@@ -24,6 +24,7 @@ import {
   writeAs,
 } from "./home-files.ts";
 import { keepingLabContexts, withoutLabContexts } from "./lab-contexts.ts";
+import { invokingMember, memberKubeconfigText } from "./member-credentials.ts";
 import { refreshKubeconfigs } from "./refresh-kubeconfigs.ts";
 
 type Report = (detail: string) => void;
@@ -50,7 +51,8 @@ export async function installKubeconfigs(
 ): Promise<(string | undefined)[]> {
   const paths = await Promise.all(users.map((user) => installKubeconfig(dataDir, user, report)));
   await runBestEffort("updating edited copies", report, async () => {
-    await refreshKubeconfigs(dataDir, users, report);
+    const administrators = users.filter(({ uid }) => uid !== invokingMember()?.uid);
+    await refreshKubeconfigs(dataDir, administrators, report);
   });
   return paths;
 }
@@ -70,10 +72,12 @@ export async function installKubeconfig(
     isCopyOf(existing, text) ||
     (existing.startsWith(kubeconfigHeader) && !isCopyOf(existing, defaultKubeconfig));
   try {
+    const member = invokingMember();
+    const source = member?.uid === account.uid ? await memberKubeconfigText(dataDir, member) : text;
     for (const path of candidatePaths(account)) {
       const existing = await readAs(account, path);
       if (!mayOverwrite(await withoutLabs(existing))) continue;
-      const copy = usesLoopback(dataDir, text, existing) ? withLoopback(text) : text;
+      const copy = usesLoopback(dataDir, source, existing) ? withLoopback(source) : source;
       await writeAs(account, path, (await keepingLabContexts(existing, copy)) ?? copy);
       return path;
     }

@@ -120,6 +120,7 @@ export const settings = {
   }),
 
   ...section("Cluster", "cluster", "immediately", {
+    "cluster-name": inConfigMap("<name>", clusterSettings.clusterName),
     voters: setting("<count>", oneOf(3, 5, 7), "desired number of datastore voters: 3, 5 or 7", {
       default: 3,
     }),

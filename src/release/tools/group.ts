@@ -48,8 +48,6 @@ export function enableGroup(launcher: string): void {
 /** Call it again when the launcher has moved. */
 export function writeGroupScript(launcher: string): void {
   const body = `while case $1 in *=*) ;; *) false ;; esac; do export "$1"; shift; done
-# Each "trivet kubectl" asks for the kubeconfig, and should not wait for Node.js.
-[ "$*" != config ] || ! cat "$TRIVET_DATA_DIR/kubeconfig" 2>/dev/null || exit 0
 exec ${shellQuote(launcher)} "$@"`;
   write(groupScriptPath, script(trivetGroup, body).text, 0o755);
 }

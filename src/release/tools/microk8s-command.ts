@@ -27,7 +27,7 @@ const revision = "trivet";
 const revisionLink = join(snapDirectory, "current");
 export const haConfPath = join(snapDirectory, revision, "args/ha-conf");
 
-const sudoersPath = "/etc/sudoers.d/trivet-microk8s";
+export const sudoersPath = "/etc/sudoers.d/trivet-microk8s";
 
 /** The subcommands that a snap also offers as `microk8s.NAME`. */
 const dottedCommands =

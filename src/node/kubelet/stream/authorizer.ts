@@ -13,7 +13,7 @@ import type { Clock } from "#lib/base/ports.ts";
 import { connectionGuard } from "#lib/tls/connection-guard.ts";
 import type { Client } from "#kube/client/types.ts";
 import { nodeNameOf, trivetNodeOfCertificate } from "#kube/contracts/node-identity.ts";
-import { userTokenPrefix } from "#kube/contracts/users.ts";
+import { memberTokenPrefix, userTokenPrefix } from "#kube/contracts/users.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { nodes, subjectAccessReviews, tokenReviews } from "#kube/kinds/resources.ts";
 
@@ -117,12 +117,13 @@ export class AgentAuthorizer {
   async #authenticateToken({ headers, socket }: IncomingMessage): Promise<User | undefined> {
     const token = /^Bearer +(\S+)$/i.exec(headers.authorization ?? "")?.[1];
     if (token === undefined) return undefined;
-    if (token.startsWith(userTokenPrefix)) return this.#authenticateUserToken(token, socket);
+    if ([userTokenPrefix, memberTokenPrefix].some((prefix) => token.startsWith(prefix)))
+      return this.#authenticateUserToken(token, socket);
     const { authenticated, user } = await this.#review("TokenReview", { token });
     return authenticated === true ? user : undefined;
   }
 
-  /** A token of `trivet users` is never cached, and its revocation closes the connection. */
+  /** A token of `trivet users` or of a group's member is never cached, and its revocation closes the connection. */
   async #authenticateUserToken(token: string, socket: Socket): Promise<User | undefined> {
     const { CredentialLeases } = await import("#lib/async/credential-leases.ts");
     const review = (each: string) => this.#reviewUncached("TokenReview", { token: each });

@@ -16,7 +16,7 @@ test("every declared key is a setting, whose default can be set and applies with
     assert.match(setting.name, /^[a-z-]+$/);
     assert.equal(setting.parse(setting.default), setting.default, setting.name);
     assert.equal(setting.read(cluster({})), setting.default, setting.name);
-    assert.throws(() => setting.parse("nonsense"), /nonsense/, setting.name);
+    assert.throws(() => setting.parse("nonsense!"), /nonsense/, setting.name);
   }
 });
 

@@ -44,7 +44,7 @@ interface SettingChange {
   apply(): Promise<unknown>;
 }
 
-const { apiAddress, cronJobTimeZone, loadBalancerPool, podFailover } = clusterSettings;
+const { apiAddress, clusterName, cronJobTimeZone, loadBalancerPool, podFailover } = clusterSettings;
 
 /** A webhook may take 30 s to fail, and its error is more useful than a timeout. */
 const writeOptions = { deadlineMs: 40_000 };
@@ -53,6 +53,11 @@ const refinements = new Map<ConfigKey, Partial<LiveSetting>>();
 refinements.set(cronJobTimeZone, {
   default: hostTimeZone(),
   read: ({ data }) => valueIn(data, cronJobTimeZone) ?? hostTimeZone(),
+});
+refinements.set(clusterName, {
+  default: "auto",
+  parse: (text) => (text === "auto" ? text : parseSetting("cluster-name", text)),
+  read: ({ data }) => valueIn(data, clusterName) ?? "auto",
 });
 refinements.set(podFailover, {
   parse: (text) => podFailover.type.format(parseSetting("pod-failover", text)),
