@@ -54,9 +54,10 @@ describe("MicroK8s' commands on a single node", { skip }, () => {
       `mirrors:
   "*": {endpoint: ["${mirror}"], rewrite: {"^(.*)": "hub/$1"}}
 configs:
-  "${mirror}": {auth: {username: me, password: sesame}, tls: {ca_file: /var/lib/dev/ca.crt}}`,
+  "${mirror}": {auth: {username: me, password: sesame}, tls: {ca_file: /etc/trivet/ca.crt}}`,
     );
-    await host.sh(`echo "registries-file: $HOME/registries.yaml" | sudo tee /etc/trivet/config.yaml
+    await host.sh(`sudo install -m 600 registries.yaml ca.crt /etc/trivet
+      echo "registries-file: /etc/trivet/registries.yaml" | sudo tee /etc/trivet/config.yaml
       sudo trivet microk8s install`);
     await assert.rejects(host.sh("microk8s status"), /insufficient permissions.*usermod/);
     await host.sh("sudo usermod -a -G microk8s $USER; mkdir -p ~/.kube; chmod 0700 ~/.kube");

@@ -14,6 +14,7 @@ import { requireNode } from "#ops/admin-client/node-access.ts";
 import { runningVersion } from "#ops/service/process-control.ts";
 import { checkChangedDefaults } from "./changed-defaults.ts";
 import { checkIngress } from "./ingress-checks.ts";
+import { checkCredentials, kubeconfigNotes } from "./credential-checks.ts";
 import { checkNetwork } from "./network-checks.ts";
 import { withNodeApiClient } from "./node-api-client.ts";
 import { checkPaths } from "./path-checks.ts";
@@ -31,7 +32,12 @@ async function checkDefaults(dataDir: string, isCluster: boolean): Promise<Findi
   if (!isChecked || !hasOldDefaults(runningVersion(dataDir))) return { risks: [], notes: [] };
   const check = async (client: ApiClient): Promise<Findings> => {
     if (identity.role === "worker") return checkControlPlane(client);
-    const all = [await checkCluster(client), await checkNetwork(client, identity.settings)];
+    const all = [
+      await checkCluster(client),
+      await checkNetwork(client, identity.settings),
+      await checkCredentials(client, dataDir),
+      { risks: [], notes: await kubeconfigNotes() },
+    ];
     return { risks: all.flatMap(({ risks }) => risks), notes: all.flatMap(({ notes }) => notes) };
   };
   try {
