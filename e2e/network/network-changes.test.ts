@@ -95,6 +95,13 @@ describe("the network of running pods", { skip }, () => {
     assert.match(await requestFromHost("n1", `${lab.node("n2").address}:8088`), /two/);
   });
 
+  test("pods are bound to their addresses, also after that flush", async () => {
+    const rules = (node: string) => hosts.mustRun(node, ["nft", "list set bridge trivet-sources ipv4"]);
+    const element = async (pod: string) => `" . ${(await lab.api.get(pods, pod)).status.podIP}`;
+    assert.ok((await rules("n1")).includes(await element("one")));
+    await waitFor("the rules of n2", async () => (await rules("n2")).includes(await element("two")));
+  });
+
   test("a node's first host port is restored if a flush removes it before the node has seen it", async () => {
     const flush = `until grep -qs '"HostPort":8089' /var/lib/cni/results/*; do sleep 0.02; done; nft flush ruleset`;
     await Promise.all([hosts.mustRun("n1", ["sh", "-ec", flush]), startPod("first", "n1", {}, 8089)]);

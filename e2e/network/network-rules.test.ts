@@ -15,3 +15,7 @@ for (const kind of ["policies", "services"])
 test("each port of a large Service reaches its own endpoints", { skip: skipUnlessRoot }, async () => {
   await must("unshare", ["--net", process.execPath, `${import.meta.dirname}/large-services.ts`]);
 });
+
+test("a pod sends only from its own addresses", { skip: skipUnlessRoot }, async () => {
+  await must("unshare", ["--net", "--mount", process.execPath, `${import.meta.dirname}/forged-sources.ts`]);
+});

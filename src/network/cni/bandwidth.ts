@@ -4,9 +4,8 @@
  * another process for every pod, and containerd configures it with a 512 MB burst that a pod may use at any speed.
  */
 import { quantityValue } from "#kube/kinds/quantity.ts";
-import { readAttachment } from "./cni-state.ts";
+import { endsOf, readAttachment } from "./cni-state.ts";
 import { hostRunner } from "#network/kernel/tools.ts";
-import { overlay } from "#network/overlay/compile-overlay.ts";
 
 /** The burst must fit the largest packet that the kernel passes to a device. */
 const burstBytesMin = 64 * 1024;
@@ -24,9 +23,7 @@ export async function limitBandwidth(
     (direction) => annotations[`kubernetes.io/${direction}-bandwidth`],
   );
   if (ingress === undefined && egress === undefined) return;
-  const ends = (await readAttachment(sandboxId))?.result.interfaces ?? [];
-  const hostEnd = ends.find(({ name, sandbox }) => !sandbox && name !== overlay.bridge);
-  const podEnd = ends.find(({ sandbox }) => sandbox);
+  const { hostEnd, podEnd } = endsOf(await readAttachment(sandboxId));
   if (ingress !== undefined && hostEnd) await hostRunner("tc", tokenBucketArgs(hostEnd.name, ingress));
   if (egress !== undefined && podEnd)
     await hostRunner("nsenter", [`--net=${podEnd.sandbox}`, "tc", ...tokenBucketArgs(podEnd.name, egress)]);

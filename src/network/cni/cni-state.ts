@@ -9,6 +9,7 @@ import { parseJson, tryParseJson } from "#lib/base/validate.ts";
 import { overlay } from "#network/overlay/compile-overlay.ts";
 
 import { networkName } from "./cni-config.ts";
+import type { PodPort } from "./compile-sources.ts";
 
 export interface AddressLease {
   ip: string;
@@ -18,16 +19,22 @@ export interface AddressLease {
 
 const portMappingSchema = v.object({ HostIP: v.exactOptional(v.string()) });
 /** `sandbox` is the path of the network namespace, for a device in the pod. */
-const interfaceSchema = v.object({ name: v.string(), sandbox: v.exactOptional(v.string()) });
+const interfaceSchema = v.object({
+  name: v.string(),
+  mac: v.exactOptional(v.string()),
+  sandbox: v.exactOptional(v.string()),
+});
 /** The result that the CNI library caches in order to tear down a pod's network. */
 const attachmentSchema = v.object({
   capabilityArgs: v.nullish(v.object({ portMappings: v.nullish(v.array(portMappingSchema)) })),
   result: v.object({
     cniVersion: v.exactOptional(v.string()),
     interfaces: v.nullish(v.array(interfaceSchema)),
+    ips: v.nullish(v.array(v.object({ address: v.string() }))),
   }),
 });
 type Attachment = v.InferOutput<typeof attachmentSchema>;
+type End = v.InferOutput<typeof interfaceSchema>;
 
 const ignoreMissing = ignoreErrorCodes("ENOENT");
 const resultsDirectory = "/var/lib/cni/results";
@@ -65,13 +72,42 @@ export async function readAttachment(
   return other === undefined ? undefined : readIfOnPodBridge(other);
 }
 
+/** Returns the two ends of the pod's veth pair. */
+export function endsOf(attachment: Attachment | undefined): Record<"hostEnd" | "podEnd", End | undefined> {
+  const ends = attachment?.result.interfaces ?? [];
+  return {
+    hostEnd: ends.find(({ name, sandbox }) => !sandbox && name !== overlay.bridge),
+    podEnd: ends.find(({ sandbox }) => sandbox),
+  };
+}
+
+/** Returns the ports of the pod bridge by the paths of their results. A result never changes, so `known` ones are not read. */
+export async function readPodPorts(known: ReadonlyMap<string, PodPort>): Promise<Map<string, PodPort>> {
+  const ports = new Map<string, PodPort>();
+  for (const path of await pathsIn(resultsDirectory, isPodResult)) {
+    const port = known.get(path) ?? portOf(await readIfOnPodBridge(path));
+    if (port !== undefined) ports.set(path, port);
+  }
+  return ports;
+}
+
+function portOf(attachment: Attachment | undefined): PodPort | undefined {
+  const { hostEnd, podEnd } = endsOf(attachment);
+  const ips = attachment?.result.ips?.map(({ address }) => address.split("/")[0]!) ?? [];
+  return hostEnd && podEnd?.mac ? { device: hostEnd.name, mac: podEnd.mac, ips } : undefined;
+}
+
+function isPodResult(name: string): boolean {
+  return /-[0-9a-f]{64}-eth0$/.test(name);
+}
+
 /**
  * Removes the cached results of all Trivet sandboxes on this host. Killed sandboxes leave them behind. Resolves with
  * the paths of their network namespaces in /run/netns.
  */
 export async function removeAttachments(results = resultsDirectory): Promise<string[]> {
   const namespaces: string[] = [];
-  for (const path of await pathsIn(results, (name) => /-[0-9a-f]{64}-eth0$/.test(name))) {
+  for (const path of await pathsIn(results, isPodResult)) {
     const sandboxId = path.split("-").at(-2)!;
     const attachment = await readIfOnPodBridge(path);
     if (!attachment && basename(path) !== `${networkName}-${sandboxId}-eth0`) continue;

@@ -1,5 +1,5 @@
 /**
- * Reads nftables metadata for the IP families over netlink, without starting a process. This is enough to detect which
+ * Reads nftables metadata for IP and bridges over netlink, without starting a process. This is enough to detect which
  * table has changed. Never writes. The constants are from linux/netfilter/nf_tables.h.
  */
 import { netlinkRequest, attribute, attributesOf } from "./netlink.ts";
@@ -32,6 +32,7 @@ const ownerFlag = 0x2;
 const families = new Map([
   [1, "inet"],
   [2, "ip"],
+  [7, "bridge"],
   [10, "ip6"],
 ]);
 const hooks = [undefined, "input", "forward", "output"] as const;

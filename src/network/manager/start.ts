@@ -20,6 +20,7 @@ import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
 import { AddedServiceCidrs } from "#network/proxy/added-service-cidrs.ts";
 import type { CniSettings } from "#network/cni/cni-config.ts";
 import { readLeases } from "#network/cni/cni-state.ts";
+import { removeSourceGuard, SourceGuard } from "#network/cni/source-guard.ts";
 import { attemptAll, hostRunner } from "#network/kernel/tools.ts";
 import type { Runner } from "#network/kernel/tools.ts";
 import { compileOverlay, overlay as overlayNames, peerAddresses } from "#network/overlay/compile-overlay.ts";
@@ -198,6 +199,7 @@ class NetworkManager implements Network {
   readonly #policies: PolicyController;
   readonly #storagePorts: StoragePortGuard;
   readonly #sourceFilter: SourceFilter;
+  readonly #podSources: SourceGuard;
   readonly #links: LinkReconciler;
   readonly #podCidrReporter: ProblemReporter;
   readonly #recorder: EventRecorder;
@@ -220,6 +222,7 @@ class NetworkManager implements Network {
     this.#policies = new PolicyController({ ...context, recordDir: dirname(context.cniDataDir) });
     this.#storagePorts = new StoragePortGuard(context);
     this.#sourceFilter = new SourceFilter(context);
+    this.#podSources = new SourceGuard(context);
     // After a boot, the addresses that host-local has recorded are free.
     const onFirstBridge = () => rm(context.cniDataDir, { recursive: true, force: true });
     this.#links = new LinkReconciler({ run, clock, routing, services: node, underlayMtu, onFirstBridge });
@@ -251,6 +254,7 @@ class NetworkManager implements Network {
         this.#policies.repair();
         this.#storagePorts.repair();
         this.#sourceFilter.repair();
+        this.#podSources.repair();
         context.perimeter.repair();
         context.onNftablesChange?.();
       },
@@ -284,7 +288,16 @@ class NetworkManager implements Network {
   readonly protect: Network["protect"] = async (pod, sandbox) => {
     // The portmap plugin has just written to a foreign table.
     if (pod.spec !== undefined && hostPorts({ spec: pod.spec }).length > 0) this.#netfilter.invalidate();
-    await Promise.all([this.#policies.protect(pod, sandbox), this.#storagePorts.protect()]);
+    const [hasOwnSources] = await Promise.all([
+      this.#podSources.protect(),
+      this.#policies.protect(pod, sandbox),
+      this.#storagePorts.protect(),
+    ]);
+    // Policies identify pods by their addresses. Without any, a kernel that cannot filter a bridge may still run pods.
+    if (!hasOwnSources && this.#policies.hasPolicies)
+      throw new Error(
+        "failed to restrict the pod's source addresses for NetworkPolicies; see the node's log",
+      );
   };
 
   setExtraPorts(ports: readonly number[]): void {
@@ -307,6 +320,7 @@ class NetworkManager implements Network {
       this.#policies,
       this.#storagePorts,
       this.#sourceFilter,
+      this.#podSources,
       this.#context.perimeter,
       ...Object.values(this.#loops),
       this.#podCidrReporter,
@@ -413,6 +427,7 @@ export async function removeNetwork(run: Runner = hostRunner): Promise<void> {
     () => removeStorageGuard(run),
     () => removeLinks(run),
     () => removeSourceFilter(run),
+    () => removeSourceGuard(run),
     releaseAddress,
     () => restoreSysctls(run),
   ]);

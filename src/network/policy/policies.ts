@@ -103,6 +103,10 @@ export class PolicyController {
     this.#policies.whenSynced().then(this.#trigger, () => {});
   }
 
+  get hasPolicies(): boolean {
+    return this.#policies.list().length > 0;
+  }
+
   /**
    * Call it for each new sandbox in the pod network. Resolves when the pod's containers may start: no policy selects
    * the pod, or its rules are applied. A static pod must run without the API. While the policies are unknown, it
