@@ -36,12 +36,13 @@ export async function openSource(
   if (addon.values?.length || addon.set?.length)
     throw new Error(`values apply only to Helm charts, but ${source} is not a chart`);
   const isKustomization = kustomizations.some((name) => existsSync(join(path, name)));
+  const files = listFilesRecursively(source);
   const objects = isKustomization
     ? parseManifests(
         await captureToolOutput(context, "kubectl", ["kustomize", path]),
         `the output of ${source}`,
       )
-    : listFilesRecursively(source).flatMap(readManifest);
+    : files.flatMap(readManifest);
   return {
     defaultName: basename(path).replace(manifestExtension, ""),
     origin: path,

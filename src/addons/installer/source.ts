@@ -6,6 +6,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from "n
 import { basename, join, resolve } from "node:path";
 import type { DynamicClient } from "#addons/manager/custom/dynamic-client.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { requireRootOnly } from "#lib/host/root-only.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
 
 export const manifestExtension = /\.(ya?ml|json)$/i;
@@ -72,11 +73,12 @@ function chartNameOf(source: string): string | undefined {
 
 /**
  * Lists files recursively in name order, skipping hidden files, pipes and devices. Follows symlinks, and visits each
- * target once.
+ * target once. The files are applied as cluster-admin, so a path that another user can write is refused.
  */
 export function listFilesRecursively(path: string, seen = new Set<string>()): string[] {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) throw new Error(`${path} does not exist, or is a broken symlink`);
+  requireRootOnly(path, { invoker: true });
   if (seen.has(realpathSync(path))) return [];
   seen.add(realpathSync(path));
   if (!found.isDirectory()) return found.isFile() ? [path] : [];
