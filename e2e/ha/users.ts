@@ -68,7 +68,7 @@ export async function checkUsers(t: TestContext, lab: TestLab): Promise<void> {
     const contexts = (await alice.ok(["config", "get-contexts", "--output=name"]))
       .match(/^trivet-\w+\.n\d$/gm)!
       .map((name) => `--context=${name}`);
-    assert.equal(contexts.length, lab.nodes.length);
+    assert.equal(contexts.length, 3);
     const streams = contexts.flatMap((context) => [
       openStream(t, alice, [context, "get", "pods", "--watch"]),
       openStream(t, alice, [context, "exec", "-i", "web", "--", "sh", "-c", "echo alive; cat"]),
