@@ -44,7 +44,8 @@ interface SettingChange {
   apply(): Promise<unknown>;
 }
 
-const { apiAddress, clusterName, cronJobTimeZone, loadBalancerPool, podFailover } = clusterSettings;
+const { apiAddress, clusterName, cronJobTimeZone, directRouting, loadBalancerPool, podFailover } =
+  clusterSettings;
 
 /** A webhook may take 30 s to fail, and its error is more useful than a timeout. */
 const writeOptions = { deadlineMs: 40_000 };
@@ -58,6 +59,9 @@ refinements.set(clusterName, {
   default: "auto",
   parse: (text) => (text === "auto" ? text : parseSetting("cluster-name", text)),
   read: ({ data }) => valueIn(data, clusterName) ?? "auto",
+});
+refinements.set(directRouting, {
+  parse: (text) => (text === "off" ? text : declaredSetting(directRouting).parse(text)),
 });
 refinements.set(podFailover, {
   parse: (text) => podFailover.type.format(parseSetting("pod-failover", text)),
