@@ -233,7 +233,7 @@ test("metrics.k8s.io serves node and pod metrics only while the add-on is enable
     { group: "", version: "v1", plural: "pods" },
     {
       metadata: { name: "web", namespace: "default", labels: { app: "web" } },
-      spec: { containers: [{ name: "main", image: "demo" }] },
+      spec: { nodeName: "n1", containers: [{ name: "main", image: "demo" }] },
     },
   );
   uid = pod.metadata.uid ?? "";

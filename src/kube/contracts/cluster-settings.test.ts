@@ -12,7 +12,9 @@ test("every default can be stored and read back, and applies instead of a missin
   for (const setting of all) {
     const { key, type, default: value } = setting;
     if (value !== undefined) assert.equal(type.parse(type.format(value!)), value, key);
-    for (const data of [undefined, ...["true", "", "OFF", "0s"].map((text) => ({ [key]: text }))])
+    // Any word is a valid name.
+    const invalid = ["", "OFF", ...(setting === clusterSettings.clusterName ? ["a.b"] : ["true", "0s"])];
+    for (const data of [undefined, ...invalid.map((text) => ({ [key]: text }))])
       assert.equal(valueIn(data, setting), value, key);
   }
 });
