@@ -4,7 +4,7 @@
  * outdated.
  */
 import { closeSync, existsSync, openSync } from "node:fs";
-import { copyFile, link, mkdir, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
+import { chmod, copyFile, link, mkdir, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { FatalError, ignoreErrorCodes } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
@@ -99,8 +99,13 @@ class Supervisor implements Containerd {
   }
 
   async start(): Promise<void> {
-    const { dir } = this.#options;
+    const { dir, sandboxStateDir } = this.#options;
     await mkdir(dir, { recursive: true, mode: 0o711 });
+    if (sandboxStateDir !== undefined) {
+      await mkdir(sandboxStateDir, { recursive: true, mode: 0o711 });
+      // Every user can write to a pod's /dev/shm.
+      await chmod(sandboxStateDir, 0o700);
+    }
     await mkdir(dirname(this.socket), { recursive: true });
     this.#sweeper.recordRestart();
     const running = findDaemon(dir);
@@ -200,7 +205,7 @@ class Supervisor implements Containerd {
     const { dir, sandboxStateDir } = this.#options;
     if (sandboxStateDir === undefined) return;
     const parent = join(dir, "state", "io.containerd.grpc.v1.cri");
-    for (const path of [parent, sandboxStateDir]) await mkdir(path, { recursive: true, mode: 0o711 });
+    await mkdir(parent, { recursive: true, mode: 0o711 });
     const linkPath = join(parent, "sandboxes");
     // After the data directory has moved, the link leads to the directory of its former path.
     if (!existsSync(linkPath)) await rm(linkPath, { force: true });
