@@ -75,7 +75,9 @@ if (!hasUpstream) console.log('\nkube-apiserver is not installed: run "node scri
 
 async function startTrivet(): Promise<Running> {
   const { child, stop } = await startClusterProcess({}, join(directory.path, "test-cluster.mjs"));
-  return { pids: [child.pid!], close: stop };
+  // The process that issues the certificates exits only after ten idle seconds.
+  const children = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8");
+  return { pids: [child.pid!, ...(children.match(/\d+/g) ?? []).map(Number)], close: stop };
 }
 
 async function measure(start: () => Promise<Running>): Promise<Sample> {
