@@ -2,7 +2,8 @@
  * Decides whether NetworkPolicies let a pod resolve names outside the cluster. Every pod can query the cluster DNS, but
  * a forwarded query carries its name to servers that the pod could not reach itself.
  */
-import { cidrContains, parseCidr, parseIp } from "#kube/kinds/ip.ts";
+import { subnetContains } from "#kube/kinds/ip-ranges.ts";
+import { parseCidr } from "#kube/kinds/ip.ts";
 import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { Labels } from "#kube/kinds/label-selector.ts";
 import type {
@@ -62,7 +63,7 @@ function isDnsServer(peer: NetworkPolicyPeer, policyNamespace: string | undefine
   if (ipBlock !== undefined) {
     const { cidr, except = [] } = ipBlock;
     const isAllowed = (address: string): boolean =>
-      contains(cidr, address) && !except.some((each) => contains(each, address));
+      subnetContains(cidr, address) && !except.some((each) => subnetContains(each, address));
     // A pod that may reach the internet can query any public resolver.
     return parseCidr(cidr)?.bits === 0 || dns.addresses.some(isAllowed);
   }
@@ -70,9 +71,4 @@ function isDnsServer(peer: NetworkPolicyPeer, policyNamespace: string | undefine
     ? matchesLabelSelector(namespaceSelector, dns.namespaceLabels ?? {})
     : policyNamespace === dnsNamespace;
   return isInNamespace && dnsPodLabels.some((labels) => matchesLabelSelector(podSelector, labels));
-}
-
-function contains(range: string, address: string): boolean {
-  const [cidr, ip] = [parseCidr(range), parseIp(address)];
-  return cidr !== undefined && ip !== undefined && cidrContains(cidr, ip);
 }

@@ -124,7 +124,7 @@ function hostnameOf(value: unknown): string {
   return stringsIn(value)[0] ?? "*";
 }
 
-function specOf({ spec }: KubeObject): JsonObject {
+export function specOf({ spec }: KubeObject): JsonObject {
   return isObject(spec) ? spec : {};
 }
 

@@ -2,8 +2,9 @@
  * Compiles the rules that let a pod send only from its own addresses. Containers get raw sockets by default, with which
  * they could otherwise pass a neighbour's NetworkPolicy, or attract its traffic with forged ARP and NDP messages. Pure.
  */
-import { filterByFamily } from "#kube/kinds/ip-families.ts";
+import { filterByFamily, ipFamilies } from "#kube/kinds/ip-families.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
+import { familySyntax } from "#network/kernel/family-syntax.ts";
 import { baseChain, emptyRuleset } from "#network/nftables/ruleset.ts";
 import type { Ruleset } from "#network/nftables/ruleset.ts";
 
@@ -30,8 +31,8 @@ export function compileSources(ports: readonly PodPort[]): Ruleset {
   };
   addSet("ports", "ifname", ({ device }) => [`"${device}"`]);
   addSet("macs", "ifname . ether_addr", ({ device, mac }) => [`"${device}" . ${mac}`]);
-  for (const family of ["IPv4", "IPv6"] as const)
-    addSet(family.toLowerCase(), `ifname . ${family.toLowerCase()}_addr`, ({ device, ips }) =>
+  for (const family of ipFamilies)
+    addSet(family.toLowerCase(), `ifname . ${familySyntax[family].addressType}`, ({ device, ips }) =>
       filterByFamily(family, ips).map((ip) => `"${device}" . ${ip}`),
     );
   ruleset.chains.set(

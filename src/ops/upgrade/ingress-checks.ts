@@ -2,7 +2,7 @@
 import { ignoreReasons } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
 import { unsupportedSettings } from "#kube/contracts/gateway-settings.ts";
-import { gatewayApiGroup, hostResources, shareHostsAnnotation } from "#kube/contracts/host-claims.ts";
+import { gatewayApiGroup, hostResources, shareHostsAnnotation, specOf } from "#kube/contracts/host-claims.ts";
 import { holderOf, HostOwners } from "#kube/contracts/host-owners.ts";
 import type { Holder } from "#kube/contracts/host-owners.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
@@ -57,8 +57,4 @@ function guestsAmong(holders: readonly Holder[], all: readonly KubeObject[]): st
     const [hostname] = owners.conflicts({ kind, namespace, labels }, hostnames).values();
     return hostname === undefined ? [] : `${kind} ${namespace}/${object.metadata.name} (${hostname})`;
   });
-}
-
-function specOf({ spec }: KubeObject): Record<string, unknown> {
-  return { ...(spec as object | undefined) };
 }
