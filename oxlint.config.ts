@@ -10,7 +10,14 @@ const seededFastCheck = "src/lib/testing/fast-check.test-support.ts";
 const useHttp = "Send requests with #lib/http.";
 /** Packages that only their home module may import. */
 const confinedImports = [
-  { name: "node:child_process", home: "lib/host", message: "Use #lib/host/subprocess.ts." },
+  { name: "node:child_process", message: "Use #lib/host/subprocess.ts." },
+  // The replica's thread starts with the node, so a lack of PIDs cannot fail a thread later.
+  {
+    name: "node:worker_threads",
+    home: "datastore/replica",
+    importNames: ["Worker"],
+    message: "Use startModule of #lib/host/subprocess.ts.",
+  },
   { name: "node:https", home: "lib/http", message: useHttp, allowImportNames: ["createServer"] },
   { name: "#lib/http/builtin.ts", home: "lib/http", message: useHttp, importNames: ["nodeHttp"] },
   { name: "node:http", message: "An ES import costs 15 MB: use #lib/http/builtin.ts." },
@@ -82,7 +89,10 @@ export default defineConfig({
         "typescript/unbound-method": "off",
       },
     },
-    { files: [seededFastCheck], rules: { "no-restricted-imports": "off" } },
+    {
+      files: [seededFastCheck, "src/lib/host/subprocess.ts", "src/sim/run.ts"],
+      rules: { "no-restricted-imports": "off" },
+    },
     {
       files: ["scripts/**"],
       rules: {

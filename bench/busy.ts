@@ -29,7 +29,7 @@ await enableFencing(lab);
 await withApi(lab, async (api) => {
   await deploySamples(api, "n2");
   const { targets } = chooseTargets(await readSnapshot(api));
-  const client = new DrillClient(lab.host("n3"), targets);
+  const client = await DrillClient.start(lab.host("n3"), targets);
   await findStableTargets(client, targets);
   const seen: string[] = [];
   const stopWatching = await watchDisturbances(api, (event, subject) => {

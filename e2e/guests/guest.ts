@@ -76,7 +76,7 @@ export class Guest {
 
   /** Resolves when the guest accepts commands. Trivet is then still starting. */
   async powerOn(memoryMb = 1400): Promise<void> {
-    if (!this.isRunning) this.#boot(memoryMb);
+    if (!this.isRunning) await this.#boot(memoryMb);
     await this.must("true");
   }
 
@@ -146,7 +146,7 @@ export class Guest {
     return text === undefined ? undefined : (JSON.parse(text) as ProcessId);
   }
 
-  #boot(memoryMb: number): void {
+  async #boot(memoryMb: number): Promise<void> {
     const share = join(this.directory, "share");
     rmSync(share, { recursive: true, force: true });
     mkdirSync(share);
@@ -175,12 +175,14 @@ export class Guest {
       "firmware",
     ];
     const log = openSync(this.consoleLog, "a");
-    const child = startProcess(...inNetwork(...pinned, ...contained, sourceDir, kernelPath, ...parameters), {
-      cwd: this.directory,
-      detached: true,
-      stdio: ["ignore", log, log],
-    });
-    closeSync(log);
+    const child = await startProcess(
+      ...inNetwork(...pinned, ...contained, sourceDir, kernelPath, ...parameters),
+      {
+        cwd: this.directory,
+        detached: true,
+        stdio: ["ignore", log, log],
+      },
+    ).finally(() => closeSync(log));
     child.unref();
     const process = identifyProcess(child.pid ?? 0);
     assert.ok(process, `failed to start ${this.name}: see ${this.consoleLog}`);

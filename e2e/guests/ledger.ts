@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createWriteStream } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import type { Readable } from "node:stream";
 import { startProcess } from "#lib/host/subprocess.ts";
 import type { ChildProcess } from "#lib/host/subprocess.ts";
 import { until } from "#lib/testing/until.test-support.ts";
@@ -37,24 +38,24 @@ export class Ledger implements Disposable {
   readonly #client: ChildProcess;
   readonly #rows: Acknowledgement[] = [];
 
-  private constructor(store: LedgerStore, guests: readonly Guest[]) {
+  static async start(store: LedgerStore, guests: readonly Guest[]): Promise<Ledger> {
+    await store.prepareLedger();
     const argv = [
       join(import.meta.dirname, "ledger-process.ts"),
       store.protocol,
       ...guests.map(({ address }) => address),
     ];
-    const client = startProcess(...inNetwork(process.execPath, ...argv), {
+    const client = await startProcess(...inNetwork(process.execPath, ...argv), {
       stdio: ["pipe", "pipe", "inherit"],
     });
+    return new Ledger(store, client);
+  }
+
+  private constructor(store: LedgerStore, client: ChildProcess & { stdout: Readable }) {
     client.stdout.pipe(createWriteStream(join(stateDir, "ledger.jsonl")));
     createInterface(client.stdout).on("line", (line) => this.#rows.push(JSON.parse(line) as Acknowledgement));
     this.#store = store;
     this.#client = client;
-  }
-
-  static async start(store: LedgerStore, guests: readonly Guest[]): Promise<Ledger> {
-    await store.prepareLedger();
-    return new Ledger(store, guests);
   }
 
   /** Waits for the acknowledgement of a row that was sent after this call, to `guest` or to any guest. */

@@ -43,10 +43,14 @@ before(async () => {
     ),
   ]);
   writeFileSync(join(dir, "nginx.conf"), configuration);
-  const nginx = startProcess(unpacked(layout.nginx), ["-p", `${dir}/`, "-c", "nginx.conf", "-e", "stderr"], {
-    env: { LD_LIBRARY_PATH: layout.sharedObjects.map(unpacked).join(":") },
-    stdio: ["ignore", "ignore", "inherit"],
-  });
+  const nginx = await startProcess(
+    unpacked(layout.nginx),
+    ["-p", `${dir}/`, "-c", "nginx.conf", "-e", "stderr"],
+    {
+      env: { LD_LIBRARY_PATH: layout.sharedObjects.map(unpacked).join(":") },
+      stdio: ["ignore", "ignore", "inherit"],
+    },
+  );
   const exited = once(nginx, "exit");
   stopNginx = () => (nginx.kill("SIGKILL"), exited);
   const retryOn = (error: unknown) => nginx.exitCode === null && hasCode(error, "ENOENT", "ECONNREFUSED");

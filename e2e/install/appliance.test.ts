@@ -83,7 +83,7 @@ describe("an appliance", { skip: skipUnlessSlow }, () => {
     writeFileSync(`${files}/images/app.tar`, await imageWith(image, {}, "root:x:0:0::/:/bin/sh\n"));
     writeFileSync(`${files}/manifests/app.yaml`, application);
     await must(realLauncher, ["--compile"]);
-    const child = startProcess("unshare", ["--mount", "sh", "-ec", makeRootReadOnly], {
+    const child = await startProcess("unshare", ["--mount", "sh", "-ec", makeRootReadOnly], {
       stdio: ["ignore", "pipe", "inherit"],
     });
     holder = child;

@@ -150,7 +150,7 @@ async function createNetwork(
 async function createNamespace(t: TestContext, port: number): Promise<Namespace> {
   const sysctls = "net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv6.conf.default.accept_dad=0";
   const script = `sysctl -qw ${sysctls}; exec python3 -c "$0" ${port}`;
-  const child = startProcess("unshare", ["--net", "sh", "-ec", script, listener], {
+  const child = await startProcess("unshare", ["--net", "sh", "-ec", script, listener], {
     stdio: ["pipe", "pipe", "inherit"],
   });
   t.after(() => child.kill());

@@ -47,7 +47,7 @@ async function freeze(t: TestContext) {
   const path = await store.open("source", false, []);
   const snapshot = store.snapshot({ id: "snapshot", owner: "a/b", source: "source" });
   const argv = ["--no-fork", ...(await requested.promise), "sh", "-c", "echo $$; exec sleep 300"];
-  const shell = startProcess("flock", argv, { detached: true });
+  const shell = await startProcess("flock", argv, { detached: true });
   const exited = once(shell, "exit");
   /** A negative id selects the shell together with the copy. */
   async function kill(signal: NodeJS.Signals, pid = -shell.pid!): Promise<void> {

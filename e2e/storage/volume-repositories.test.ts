@@ -134,7 +134,7 @@ for (const [version, path] of Object.entries({
         await withRepository(access, "write", async (repository) => {
           const location = repositoryLocation(access);
           // This command keeps its lock while it waits for a new password.
-          const holder = startProcess("restic", ["--no-cache", "-r", location, "key", "passwd"], {
+          const holder = await startProcess("restic", ["--no-cache", "-r", location, "key", "passwd"], {
             env: { PATH: path, RESTIC_PASSWORD: access.passphrase },
           });
           t.after(() => holder.kill("SIGKILL"));

@@ -2,7 +2,6 @@
  * Runs the processes that connect a lab to the machine's network. Each has its own cgroup next to those of the hosts,
  * so that it can be found after a crash, and is never mistaken for another process after a reboot.
  */
-import { once } from "node:events";
 import { mkdir, open, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
@@ -28,12 +27,11 @@ export async function startDaemon(lab: LabState, daemon: Daemon, argv: readonly 
   const logFile = join(lab.dir, "logs", `${daemon}.log`);
   await using log = await open(logFile, "w");
   const joins = hostCgroups(lab.id, daemon).map((path) => `echo $$ > '${path}/cgroup.procs'`);
-  const child = startProcess("sh", ["-ec", [...joins, 'exec "$@"'].join("\n"), "sh", ...argv], {
+  const child = await startProcess("sh", ["-ec", [...joins, 'exec "$@"'].join("\n"), "sh", ...argv], {
     cwd: "/",
     detached: true,
     stdio: ["ignore", log.fd, log.fd, "pipe"],
   });
-  await once(child, "spawn");
   child.unref();
   if ((await text(child.stdio[readyFd] as Readable)) !== "") return;
   await stopDaemon(lab, daemon);

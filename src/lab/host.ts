@@ -79,7 +79,7 @@ export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
     ...hostCgroups(lab.id, host.name).map((path) => `echo $$ > '${path}/cgroup.procs'`),
     'exec unshare --net --mount --uts --ipc --pid --cgroup --fork sh -e "$1"',
   ].join("\n");
-  const child = startProcess("sh", ["-ec", joinAndUnshare, "sh", script], {
+  const child = await startProcess("sh", ["-ec", joinAndUnshare, "sh", script], {
     detached: true,
     stdio: ["ignore", "pipe", "pipe"],
   });
@@ -87,7 +87,6 @@ export async function boot(lab: LabState, host: HostState): Promise<ProcessId> {
   child.stderr.on("data", (chunk: Buffer) => (errorOutput += chunk.toString()));
   const pid = await new Promise<number>((resolve, reject) => {
     createInterface({ input: child.stdout }).once("line", (line) => resolve(Number(line)));
-    child.once("error", reject);
     child.once("exit", () => reject(new Error(`failed to boot host ${host.name}: ${errorOutput.trim()}`)));
   });
   child.removeAllListeners("exit");
@@ -259,11 +258,8 @@ export async function runOn(
 /** Runs a program on the host with the caller's terminal; resolves with its exit code. */
 export async function attachOn(lab: LabState, host: HostState, argv: readonly string[]): Promise<number> {
   const [command, ...args] = nsenterCommand(lab, host, argv) as [string, ...string[]];
-  return new Promise((resolve, reject) => {
-    const child = startProcess(command, args, { stdio: "inherit", env: hostEnvironment() });
-    child.once("error", reject);
-    child.once("exit", (code) => resolve(code ?? 1));
-  });
+  const child = await startProcess(command, args, { stdio: "inherit", env: hostEnvironment() });
+  return new Promise((resolve) => child.once("exit", (code) => resolve(code ?? 1)));
 }
 
 /** Starts a detached process that outlives the `lab` command. Its output goes to the service's log file. */
@@ -272,7 +268,7 @@ export async function spawnOn(lab: LabState, host: HostState, service: ServiceSt
   await mkdir(dirname(service.logFile), { recursive: true });
   const log = await open(service.logFile, "a");
   try {
-    const child = startProcess(command, args, {
+    const child = await startProcess(command, args, {
       detached: true,
       stdio: ["ignore", log.fd, log.fd],
       env: {
@@ -281,10 +277,6 @@ export async function spawnOn(lab: LabState, host: HostState, service: ServiceSt
         ...service.env,
         ...clockEnvironment(lab, service.env),
       },
-    });
-    await new Promise<void>((resolve, reject) => {
-      child.once("spawn", resolve);
-      child.once("error", reject);
     });
     // nsenter stays outside the PID namespace, so the service is its child process.
     let found: ProcessId | undefined;

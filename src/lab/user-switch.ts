@@ -95,7 +95,7 @@ async function startRelay(lab: LabState, relayNamespace: string): Promise<void> 
   try {
     const ports = [machineIndex, ...lab.hosts.map((host) => host.index)].join(",");
     const program = join(import.meta.dirname, "relay-process.ts");
-    const child = startProcess(
+    const child = await startProcess(
       "nsenter",
       [
         `--net=/run/netns/${relayNamespace}`,
@@ -108,10 +108,6 @@ async function startRelay(lab: LabState, relayNamespace: string): Promise<void> 
       ],
       { detached: true, stdio: ["ignore", log.fd, log.fd] },
     );
-    await new Promise<void>((resolve, reject) => {
-      child.once("spawn", resolve);
-      child.once("error", reject);
-    });
     // nsenter execs the relay, so the PID stays the same.
     const relay = identifyProcess(child.pid!);
     if (relay !== undefined) lab.relay = relay;

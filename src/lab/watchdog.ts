@@ -3,7 +3,6 @@
  * host reads timeouts from a FIFO in the host, and resets the host when one expires. The host's init process holds the
  * FIFO open, so the shell exits with the host and need not be tracked.
  */
-import { once } from "node:events";
 import { open } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -20,10 +19,13 @@ export async function startWatchdog(labDir: string, hostName: string, init: Proc
   await using pipe = await open(`/proc/${init.pid}/root${labWatchdogPath}`, "r");
   await using log = await open(join(labDir, "watchdog.log"), "a");
   const reset = [process.execPath, join(import.meta.dirname, "watchdog-process.ts"), labDir, hostName];
-  const child = startProcess("bash", [join(import.meta.dirname, "watchdog.sh"), String(init.pid), ...reset], {
-    detached: true,
-    stdio: [pipe.fd, log.fd, log.fd],
-  });
-  await once(child, "spawn");
+  const child = await startProcess(
+    "bash",
+    [join(import.meta.dirname, "watchdog.sh"), String(init.pid), ...reset],
+    {
+      detached: true,
+      stdio: [pipe.fd, log.fd, log.fd],
+    },
+  );
   child.unref();
 }

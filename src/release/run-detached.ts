@@ -15,14 +15,13 @@ export async function runDetached(
   environment: NodeJS.ProcessEnv = {},
 ): Promise<string> {
   const log = openSync(logFile, "w", 0o600);
-  const child = startProcess(program, args, {
+  const child = await startProcess(program, args, {
     detached: true,
     cwd: "/",
     stdio: ["ignore", log, log],
     env: { ...process.env, ...environment },
     signal: AbortSignal.timeout(timeoutMs),
-  });
-  closeSync(log);
+  }).finally(() => closeSync(log));
   const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
   const output = readFileSync(logFile, "utf8").trim();
   if (code === 0) return output;

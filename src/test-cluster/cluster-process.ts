@@ -30,7 +30,7 @@ export async function startClusterProcess(
   const spec = specOf(options);
   const directory = join(tmpdir(), `trivet-test-cluster-${randomUUID()}`);
   const { node, args, env } = clusterCommand(bundle);
-  const child = startProcess(node, args, {
+  const child = await startProcess(node, args, {
     // Ctrl-C, or a signal to the owner's process group, must not interrupt the clean-up.
     detached: true,
     windowsHide: true,
@@ -38,7 +38,6 @@ export async function startClusterProcess(
     env: { ...process.env, ...env },
   });
   const exited = new Promise<string>((resolve) => {
-    child.on("error", (error) => resolve(error.message));
     child.on("exit", (code, signal) => resolve(`its process exited with ${signal ?? `status ${code}`}`));
   }).finally(() => rmSync(directory, { recursive: true, force: true }));
   const stop = async (): Promise<void> => {

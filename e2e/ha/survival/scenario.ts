@@ -60,7 +60,7 @@ export async function runScenario(
   await withApi(lab, (api) => deploySamples(api, podNode));
   const before = await snapshot();
   const { targets } = chooseTargets(before);
-  const client = new DrillClient(lab.host(clientNode), targets);
+  const client = await DrillClient.start(lab.host(clientNode), targets);
   const uniqueness = new UniquenessWatch();
   try {
     assert.equal(

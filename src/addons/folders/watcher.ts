@@ -106,7 +106,7 @@ function hasNewFile(files: Record<string, string>, before: Record<string, string
 
 async function runJob(job: FolderJob, signal: AbortSignal): Promise<FileProblem[]> {
   if (Object.keys({ ...job.archives, ...job.manifests }).length === 0) return [];
-  const child = startModule(new URL("./folder-process.ts", import.meta.url), { signal });
+  const child = await startModule(new URL("./folder-process.ts", import.meta.url), [], { signal });
   let problems: FileProblem[] | undefined;
   child.once("message", (message: FileProblem[]) => (problems = message));
   child.send(job);

@@ -48,27 +48,24 @@ export async function startDistribution(dir: string, binary: string, logger: Log
   const launcher = findSetpriv();
   prepareDirectory(dir);
   const binaryFd = fs.openSync(binary, "r");
-  const child = startProcess(launcher, [...setprivArgs, `./${binaryName}`, "serve", "config.yml"], {
+  const child = await startProcess(launcher, [...setprivArgs, `./${binaryName}`, "serve", "config.yml"], {
     cwd: dir,
     env: { OTEL_TRACES_EXPORTER: "none" },
     stdio: ["ignore", "ignore", "pipe", binaryFd],
     detached: true,
-  });
-  fs.closeSync(binaryFd);
+  }).finally(() => fs.closeSync(binaryFd));
   let lastLine = "";
   let hasExited = false;
   const exited = new Promise<string>((resolve) => {
-    child.once("error", ({ message }) => resolve(`failed to start ${binaryName}: ${message}`));
     child.once("close", (code, signal) =>
       resolve(`${binaryName} exited with ${signal ?? `status ${code} ${lastLine}`.trim()}`),
     );
   }).finally(() => (hasExited = true));
-  if (child.stderr)
-    createInterface(child.stderr).on("line", (line) => {
-      lastLine = line.slice(0, 300);
-      // 4xx responses are normal, because every push checks for blobs that do not exist yet.
-      logger[line.includes("response.status=4") ? "debug" : "warn"](binaryName, { line });
-    });
+  createInterface(child.stderr).on("line", (line) => {
+    lastLine = line.slice(0, 300);
+    // 4xx responses are normal, because every push checks for blobs that do not exist yet.
+    logger[line.includes("response.status=4") ? "debug" : "warn"](binaryName, { line });
+  });
   async function stop(): Promise<void> {
     child.kill("SIGKILL");
     await exited;

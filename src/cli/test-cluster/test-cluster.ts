@@ -53,12 +53,13 @@ async function runCommand(
   if (env["TRIVET_ROOT"] !== undefined) for (const name of launcherVariables) delete env[name];
   // The terminal sends Ctrl-C to both processes. The command may still need the cluster to clean up.
   process.on("SIGINT", () => undefined);
-  for (const signal of ["SIGTERM", "SIGHUP"] as const) process.on(signal, () => command.kill(signal));
-  const command = startCommand(program, args, env);
+  let command: ChildProcess | undefined;
+  for (const signal of ["SIGTERM", "SIGHUP"] as const) process.on(signal, () => command?.kill(signal));
   const announce = (pid?: number): unknown =>
     cluster.child.send({ type: "command", pid } satisfies OwnerMessage, () => undefined);
-  announce(command.pid);
   try {
+    command = await startCommand(program, args, env);
+    announce(command.pid);
     const [code, signal] = (await once(command, "exit")) as [number | null, NodeJS.Signals];
     return code ?? 128 + constants.signals[signal];
   } catch (cause) {
@@ -70,10 +71,10 @@ async function runCommand(
   }
 }
 
-function startCommand(program: string, args: string[], env: NodeJS.ProcessEnv): ChildProcess {
+function startCommand(program: string, args: string[], env: NodeJS.ProcessEnv): Promise<ChildProcess> {
   if (process.platform !== "win32") return startProcess(program, args, { stdio: "inherit", env });
   // Only cmd.exe can run batch files, such as npm and npx.
   const quote = (word: string): string =>
     /^[\w./\\:=@-]+$/.test(word) ? word : `"${word.replaceAll('"', '""')}"`;
-  return startProcess([program, ...args].map(quote).join(" "), { stdio: "inherit", env, shell: true });
+  return startProcess([program, ...args].map(quote).join(" "), [], { stdio: "inherit", env, shell: true });
 }

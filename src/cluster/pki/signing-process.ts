@@ -20,47 +20,53 @@ export type Outcome = { id: number } & ({ value: unknown } | { reason: StatusRea
 
 const idleTimeoutMs = 10_000;
 
-let running: ChildProcess | undefined;
+let running: Promise<ChildProcess> | undefined;
 let idleTimer: NodeJS.Timeout | undefined;
 let lastId = 0;
 const pending = new Map<number, { resolve: (value: unknown) => void; reject: (error: Error) => void }>();
 
 /** Returns a proxy that calls a function of `signing.ts` in the child process. Arguments and results are copied. */
 export function inSigningProcess<Name extends keyof Jobs>(name: Name): Jobs[Name] {
-  return ((...parameters: unknown[]) =>
-    new Promise((resolve, reject) => {
-      const child = (running ??= start());
-      clearTimeout(idleTimer);
-      // Keep the parent process alive only while a job is pending.
-      child.ref();
-      child.channel?.ref();
+  return (async (...parameters: unknown[]) => {
+    clearTimeout(idleTimer);
+    const child = await (running ??= start());
+    // Keep the parent process alive only while a job is pending.
+    child.ref();
+    child.channel?.ref();
+    return new Promise((resolve, reject) => {
       const id = ++lastId;
       pending.set(id, { resolve, reject });
       child.send({ id, name, parameters } satisfies Job);
-    })) as Jobs[Name];
+    });
+  }) as Jobs[Name];
 }
 
-function start(): ChildProcess {
-  const child = startModule(new URL("./signing-worker.ts", import.meta.url), {
+async function start(): Promise<ChildProcess> {
+  const child = await startModule(new URL("./signing-worker.ts", import.meta.url), [], {
     stdio: ["ignore", "ignore", "inherit", "ipc"],
+  }).catch((error: unknown) => {
+    running = undefined;
+    throw error;
   });
   child.on("message", (outcome: Outcome) => {
-    const { resolve, reject } = pending.get(outcome.id)!;
+    // The last message can arrive after the exit.
+    const job = pending.get(outcome.id);
+    if (job === undefined) return;
     pending.delete(outcome.id);
-    if ("value" in outcome) resolve(outcome.value);
-    else reject(new StatusError(outcome.reason, outcome.message));
+    if ("value" in outcome) job.resolve(outcome.value);
+    else job.reject(new StatusError(outcome.reason, outcome.message));
     if (pending.size === 0) scheduleIdleExit(child);
   });
-  const onExit = (): void => {
-    if (running !== child) return;
-    running = undefined;
-    for (const { reject } of pending.values())
-      reject(new StatusError("InternalError", "the certificate signing process exited unexpectedly"));
-    pending.clear();
-  };
   child.once("exit", onExit);
-  child.once("error", onExit);
   return child;
+}
+
+function onExit(): void {
+  running = undefined;
+  clearTimeout(idleTimer);
+  for (const { reject } of pending.values())
+    reject(new StatusError("InternalError", "the certificate signing process exited unexpectedly"));
+  pending.clear();
 }
 
 function scheduleIdleExit(child: ChildProcess): void {
@@ -68,6 +74,7 @@ function scheduleIdleExit(child: ChildProcess): void {
   child.channel?.unref();
   idleTimer = setTimeout(() => {
     running = undefined;
-    child.disconnect();
+    child.off("exit", onExit);
+    if (child.connected) child.disconnect();
   }, idleTimeoutMs).unref();
 }

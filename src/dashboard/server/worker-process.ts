@@ -24,7 +24,7 @@ const taskTimeoutMs = 90_000;
 const idleTimeoutMs = 20_000;
 
 export class WorkerProcess {
-  readonly #start: () => ChildProcess;
+  readonly #start: () => Promise<ChildProcess>;
   readonly #api: HttpHandler;
   #process: ChildProcess | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -56,7 +56,8 @@ export class WorkerProcess {
   }
 
   async #run(task: WorkerTask, user: HttpUser): Promise<unknown> {
-    const child = this.#process?.connected === true ? this.#process : (this.#process = this.#start());
+    clearTimeout(this.#timer);
+    const child = this.#process?.connected === true ? this.#process : (this.#process = await this.#start());
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const onChildExit = () =>
       reject(
@@ -75,7 +76,7 @@ export class WorkerProcess {
           reject,
         );
     };
-    child.on("message", onMessage).on("exit", onChildExit).on("error", onChildExit);
+    child.on("message", onMessage).on("exit", onChildExit);
     this.#closeAfter(taskTimeoutMs);
     send({ errand: task });
     try {
@@ -85,7 +86,7 @@ export class WorkerProcess {
       this.close();
       throw error;
     } finally {
-      child.off("message", onMessage).off("exit", onChildExit).off("error", onChildExit);
+      child.off("message", onMessage).off("exit", onChildExit);
       if (this.#process !== undefined) this.#closeAfter(idleTimeoutMs);
     }
   }

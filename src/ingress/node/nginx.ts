@@ -77,16 +77,14 @@ export class Nginx {
       LD_LIBRARY_PATH: [...libraryDirs, ...hostLibraries(), pathForNginx(root, layout.spares)].join(":"),
     };
     const readNewLog = this.#logFromNow();
-    const child = startProcess(setpriv, [...setprivArgs, ...command], {
+    const child = await startProcess(setpriv, [...setprivArgs, ...command], {
       cwd,
       env,
       detached: true,
       stdio: ["ignore", log, log],
-    });
-    closeSync(log);
+    }).finally(() => closeSync(log));
     child.unref();
     let exitReason: string | undefined;
-    child.once("error", ({ message }) => (exitReason = message));
     child.once("exit", (code, signal) => {
       exitReason = readNewLog().trim().split("\n").at(-1) || `nginx exited with ${signal ?? code}`;
       this.#onPossibleExit();

@@ -26,21 +26,25 @@ export class DrillClient {
   readonly #rounds: Round[] = [];
   #exitReason: string | undefined;
 
-  constructor({ name, init }: Readonly<HostState>, targets: readonly Target[]) {
+  static async start({ name, init }: Readonly<HostState>, targets: readonly Target[]): Promise<DrillClient> {
     if (!isAlive(init)) throw new Error(`node ${name} is off`);
-    this.node = name;
-    this.#init = init;
-    this.#targets = targets;
     const program = [process.execPath, join(import.meta.dirname, "client-process.ts")];
     // Detach the client, so that Ctrl-C reaches only the drill, which then stops it.
-    this.#process = startProcess("nsenter", ["-t", String(init.pid), "-n", ...program], {
+    const child = await startProcess("nsenter", ["-t", String(init.pid), "-n", ...program], {
       detached: true,
       stdio: ["ignore", "ignore", "pipe", "ipc"],
       serialization: "advanced",
     });
+    return new DrillClient(name, init, targets, child);
+  }
+
+  private constructor(node: string, init: ProcessId, targets: readonly Target[], child: ChildProcess) {
+    this.node = node;
+    this.#init = init;
+    this.#targets = targets;
+    this.#process = child;
     let errorOutput = "";
     this.#process.stderr?.on("data", (chunk: Buffer) => (errorOutput += chunk.toString()));
-    this.#process.on("error", (error) => (this.#exitReason = error.message));
     this.#process.on(
       "close",
       (code, signal) => (this.#exitReason = errorOutput.trim() || String(signal ?? code)),

@@ -73,7 +73,7 @@ export async function drill(lab: Lab, options: DrillOptions): Promise<DrillRepor
   const nodes = await prepare(lab, options);
   const before = await withApi(lab, readSnapshot);
   const { targets, unmeasured } = chooseTargets(before);
-  const client = new DrillClient(lab.host(nodes.client), targets);
+  const client = await DrillClient.start(lab.host(nodes.client), targets);
   try {
     progress?.(`a client on ${nodes.client} connects to each Service ten times a second`);
     const stable = await findStableTargets(client, targets, signal);

@@ -21,7 +21,7 @@ export async function flock(path: string, options: FlockOptions = {}): Promise<F
   const file = await open(path, isDirectory ? O_DIRECTORY : O_RDWR | O_CREAT | O_NOFOLLOW, 0o600);
   try {
     // The lock belongs to the open file, so it outlives the child.
-    const child = startProcess("flock", [`--${mode}`, "3"], {
+    const child = await startProcess("flock", [`--${mode}`, "3"], {
       stdio: ["ignore", "ignore", "ignore", file.fd],
       signal,
     });

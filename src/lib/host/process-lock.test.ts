@@ -12,7 +12,7 @@ for (const extension of [".pid", ""])
   test(`the process in job-PID${extension} holds the lock until it exits`, async (t) => {
     using scratch = mkdtempDisposableSync(join(tmpdir(), "trivet-lock-"));
     const lock = { directory: scratch.path, name: "job", conflict: "another job is running" };
-    const holder = startProcess("sleep", ["600"]);
+    const holder = await startProcess("sleep", ["600"]);
     t.after(() => holder.kill());
     writePidFile(join(scratch.path, `job-${holder.pid}${extension}`), holder.pid!);
 

@@ -1,9 +1,20 @@
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
-import { readdirSync } from "node:fs";
+import { readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { execute, executeSync, feedProcess, hasExitCode, run, streamOutput } from "./subprocess.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
+import {
+  execute,
+  executeSync,
+  feedProcess,
+  hasExitCode,
+  run,
+  startModule,
+  startProcess,
+  streamOutput,
+} from "./subprocess.ts";
 
 for (const start of [execute, executeSync]) {
   test(`${start.name} passes input and environment, and returns both streams`, async () => {
@@ -133,4 +144,30 @@ test("processes that end together each report their own exit code", async () => 
     results.map(({ exitCode }) => exitCode),
     codes,
   );
+});
+
+test("a process that cannot start is a rejection, and a later error needs no listener", async () => {
+  await assert.rejects(startProcess("/no-such-program", []), { code: "ENOENT" });
+  await assert.rejects(startModule("unused.ts", [], { execPath: "/no-such-node" }), { code: "ENOENT" });
+  const child = await startProcess("true", [], { stdio: ["pipe", "ignore", "ignore", "ipc"] });
+  child.stdin.write(Buffer.alloc(1 << 22));
+  await new Promise((resolve) => child.once("close", resolve));
+  child.send("too late");
+  await new Promise(setImmediate);
+});
+
+test("a module has started only when Node.js runs it", async (t) => {
+  const directory = temporaryDirectory(t);
+  const [module, hangingNode] = [join(directory, "module.mjs"), join(directory, "node")];
+  writeFileSync(module, "process.send(process.argv[2])");
+  const child = await startModule(module, ["first"]);
+  assert.equal(await new Promise((resolve) => child.once("message", resolve)), "first");
+  await assert.rejects(startModule(module, [], { execPath: "/bin/false" }), /module.mjs: exit status 1/);
+
+  writeFileSync(hangingNode, "#!/bin/sh\nexec sleep 600", { mode: 0o700 });
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const starting = startModule(module, [], { execPath: hangingNode });
+  await new Promise(setImmediate);
+  t.mock.timers.runAll();
+  await assert.rejects(starting, /timed out after 30 s; the host may be out of PIDs/);
 });

@@ -2,8 +2,11 @@
  * Runs subprocesses. Every run has a timeout and an output limit, and uses the C locale because callers parse the
  * output.
  */
-import { spawn, spawnSync } from "node:child_process";
+import { fork, spawn, spawnSync } from "node:child_process";
+import type { ChildProcess, ForkOptions, SpawnOptions } from "node:child_process";
+import { once } from "node:events";
 import { basename } from "node:path";
+import type { Readable, Writable } from "node:stream";
 import { finished, pipeline } from "node:stream/promises";
 import { hasCode, toError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -12,9 +15,13 @@ import type { Streams } from "./pipes.ts";
 import { tryPosixSpawn } from "./posix-spawn.ts";
 import type { Child } from "./posix-spawn.ts";
 
-/** For processes whose lifetime the caller manages: daemons, workers with an IPC channel, and interactive programs. */
-export { fork as startModule, spawn as startProcess } from "node:child_process";
-export type { ChildProcess } from "node:child_process";
+export type { ChildProcess };
+
+/** A child with the streams for which `Stdio` has "pipe". */
+type ChildWith<Stdio> = ChildProcess &
+  (Stdio extends readonly ["pipe", ...unknown[]] ? { stdin: Writable } : unknown) &
+  (Stdio extends readonly [unknown, "pipe", ...unknown[]] ? { stdout: Readable } : unknown) &
+  (Stdio extends readonly [unknown, unknown, "pipe", ...unknown[]] ? { stderr: Readable } : unknown);
 
 type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
@@ -82,6 +89,8 @@ interface Started extends Streams {
 }
 
 const defaults = { timeoutMs: 120_000, maxOutputBytes: 256 * 1024 * 1024 };
+const moduleStartTimeoutMs = 30_000;
+const reportStart = '--import=data:text/javascript,process.send?.("started",()=>{})';
 
 /** Returns stdout. Rejects with a ProcessError unless the exit code is 0. */
 export async function run(program: string, args: readonly string[], options?: RunOptions): Promise<string> {
@@ -207,6 +216,50 @@ export function executeSync(
   if (hasCode(error, "ENOBUFS")) return toResult(outputLimit(maxOutputBytes), stdout, stderr);
   if (error && !hasCode(error, "EPIPE")) return toResult(startFailure(error));
   return toResult(status ?? signalled(signal), stdout, stderr);
+}
+
+/**
+ * Starts a process whose lifetime the caller manages, such as a daemon or an interactive program. Rejects if it cannot
+ * start. Afterwards, an "error" event of the child or its streams needs no listener, because "exit" tells the outcome.
+ */
+export async function startProcess<const Stdio extends SpawnOptions["stdio"] = ["pipe", "pipe", "pipe"]>(
+  program: string,
+  args: readonly string[],
+  options: SpawnOptions & { stdio?: Stdio } = {},
+): Promise<ChildWith<Stdio>> {
+  options.signal?.throwIfAborted();
+  return (await whenSpawned(spawn(program, args, options))) as ChildWith<Stdio>;
+}
+
+/** Like `startProcess`, for a module that runs in Node.js with an IPC channel. */
+export async function startModule(
+  module: URL | string,
+  args: readonly string[] = [],
+  options: Omit<ForkOptions, "execArgv"> = {},
+): Promise<ChildProcess> {
+  options.signal?.throwIfAborted();
+  const execArgv = [...process.execArgv, reportStart];
+  const child = await whenSpawned(fork(module, args, { ...options, execArgv }));
+  // Node.js hangs forever if it gets a PID, but only some of its threads.
+  const { promise, resolve } = Promise.withResolvers<ProcessFailure | number | undefined>();
+  const timer = systemClock.setTimer(moduleStartTimeoutMs, () => resolve(timedOut(moduleStartTimeoutMs)));
+  child.once("message", () => resolve(undefined));
+  child.once("exit", (code, signal) => resolve(code ?? signalled(signal)));
+  const end = await promise;
+  timer.cancel();
+  if (end === undefined) return child;
+  child.kill("SIGKILL");
+  options.signal?.throwIfAborted();
+  throw new Error(
+    `failed to start ${basename(String(module))}: ${describeExit(toResult(end))}; the host may be out of PIDs or memory`,
+  );
+}
+
+async function whenSpawned(child: ChildProcess): Promise<ChildProcess> {
+  // Without free descriptors, Node creates no streams.
+  for (const emitter of [child, ...(child.stdio ?? [])]) emitter?.on("error", () => undefined);
+  await once(child, "spawn");
+  return child;
 }
 
 /** Describes how a process ended. An exit code is worded as in Go, "exit status 32", which Kubernetes events quote. */

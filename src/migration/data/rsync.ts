@@ -67,7 +67,7 @@ const relay = {
 };
 
 export async function rsync(transfer: Transfer, flags: readonly string[]): Promise<void> {
-  const { client, server } = startRsync(transfer, [...commonFlags, ...flags]);
+  const { client, server } = await startRsync(transfer, [...commonFlags, ...flags]);
   const messages: string[] = [];
   let isFull = false;
   for (const input of [client.stderr, server?.stderr ?? client.stdout])
@@ -89,7 +89,7 @@ export async function rsync(transfer: Transfer, flags: readonly string[]): Promi
   );
 }
 
-function startRsync({ from, to }: Transfer, flags: readonly string[]) {
+async function startRsync({ from, to }: Transfer, flags: readonly string[]) {
   // The lock waits for an rsync that has outlived a killed migration.
   const command = (...source: string[]) => [
     "flock",
@@ -109,16 +109,20 @@ function startRsync({ from, to }: Transfer, flags: readonly string[]) {
             `--rsync-path=${remoteCommandLine(["rsync"])}`,
             `[${ssh.address}]:${escapeWildcards(from.path)}/`,
           );
-    return { client: startProcess(...commandOn(to.host, argv)) };
+    return { client: await startProcess(...commandOn(to.host, argv)) };
   }
   const argv = command(
     remoteShell(["sh", "-c", relay.shell, "sh"]),
     "--blocking-io",
     `source:${escapeWildcards(from.path)}/`,
   );
-  const client = startProcess(...commandOn(to.host, ["sh", "-c", relay.client, "sh", ...argv]));
-  const server = startProcess(...commandOn(from.host, ["sh", "-c", relay.server]));
-  server.on("error", () => client.kill());
+  const client = await startProcess(...commandOn(to.host, ["sh", "-c", relay.client, "sh", ...argv]));
+  const server = await startProcess(...commandOn(from.host, ["sh", "-c", relay.server])).catch(
+    (error: unknown) => {
+      client.kill();
+      throw error;
+    },
+  );
   // The client's exit code reports a broken connection.
   client.stdout.pipe(server.stdin).on("error", () => client.stdout.resume());
   server.stdout.pipe(client.stdin).on("error", () => server.kill());

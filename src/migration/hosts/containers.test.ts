@@ -6,7 +6,7 @@ import { findUnmountingLine, killContainers } from "./containers.ts";
 
 test("a failed script is an error only while containers remain", async (t) => {
   const killer = { program: "false", socket: `/nonexistent/${process.pid}.sock` };
-  const shim = startProcess(
+  const shim = await startProcess(
     "bash",
     ["-c", 'exec -a containerd-shim bash -c "echo; read" -address "$0"', killer.socket],
     {

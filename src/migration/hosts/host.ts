@@ -98,8 +98,7 @@ export async function runOn(host: Host, argv: readonly string[], options?: RunOp
 
 /** Yields the command's output, and throws after the last chunk if the command failed. */
 export async function* streamFrom(host: Host, argv: readonly string[]): AsyncIterable<Uint8Array> {
-  const child = startProcess(...commandOn(host, argv), { stdio: ["ignore", "pipe", "pipe"] });
-  await once(child, "spawn");
+  const child = await startProcess(...commandOn(host, argv), { stdio: ["ignore", "pipe", "pipe"] });
   const ended = Promise.all([text(child.stderr), once(child, "close")]);
   try {
     yield* child.stdout;

@@ -19,22 +19,23 @@ export interface ForkOptions {
 const cleanupGraceMs = 5_000;
 
 /** Rejects as soon as `signal` aborts. The child then has a grace period to remove its partial output. */
-export function forkBackupJob(
+export async function forkBackupJob(
   job: BackupJob,
   { volumeProcess, signal, report }: ForkOptions,
 ): Promise<BackupResult> {
+  signal.throwIfAborted();
+  const entry = job.volumes === undefined ? new URL("./backup-process.ts", import.meta.url) : volumeProcess;
+  const child = await startModule(entry, [], {
+    stdio: ["ignore", "ignore", "inherit", "ipc"],
+  });
   return new Promise((resolve, reject) => {
-    signal.throwIfAborted();
-    const entry = job.volumes === undefined ? new URL("./backup-process.ts", import.meta.url) : volumeProcess;
-    const child = startModule(entry, {
-      stdio: ["ignore", "ignore", "inherit", "ipc"],
-    });
     const cancel = (): void => {
       reject(signal.reason);
       if (child.connected) child.disconnect();
       child.unref();
       setTimeout(() => child.kill("SIGKILL"), cleanupGraceMs).unref();
     };
+    if (signal.aborted) return cancel();
     signal.addEventListener("abort", cancel);
     child.once("close", () => signal.removeEventListener("abort", cancel));
     child.on("message", (message: JobMessage) => {
@@ -42,7 +43,6 @@ export function forkBackupJob(
       else if ("error" in message) reject(new Error(message.error));
       else resolve(message);
     });
-    child.on("error", reject);
     child.once("close", (code, exitSignal) =>
       reject(new Error(`the backup process exited with ${exitSignal ?? `status ${code}`}`)),
     );

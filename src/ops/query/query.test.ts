@@ -28,5 +28,5 @@ test("a crash of the query process is not reported as a timeout", async (t) => {
   const previous = process.env["NODE_OPTIONS"] ?? "";
   t.after(() => (process.env["NODE_OPTIONS"] = previous));
   process.env["NODE_OPTIONS"] = "--import=data:text/javascript,process.exit(7)";
-  await assert.rejects(runQuery("unused", { sql: "SELECT 1", rowsMax: 1 }), /the process exited with 7/);
+  await assert.rejects(runQuery("unused", { sql: "SELECT 1", rowsMax: 1 }), /exit status 7/);
 });

@@ -12,23 +12,22 @@ const timeoutMs = 60_000;
 export type QueryOutcome = { answer: StateQueryResult } | { reason: StatusError["reason"]; message: string };
 
 /** Rejects with a StatusError if the query is invalid, times out or crashes. */
-export function runQuery(
+export async function runQuery(
   statePath: string,
   query: StateQuery,
   limitMs = timeoutMs,
 ): Promise<StateQueryResult> {
+  const child = await startModule(new URL("./query-process.ts", import.meta.url), [], {
+    serialization: "advanced",
+  });
+  const timer = setTimeout(() => child.kill("SIGKILL"), limitMs);
   return new Promise((resolve, reject) => {
-    const child = startModule(new URL("./query-process.ts", import.meta.url), {
-      serialization: "advanced",
-      timeout: limitMs,
-      killSignal: "SIGKILL",
-    });
     child.once("message", (outcome: QueryOutcome) => {
       if ("answer" in outcome) resolve(outcome.answer);
       else reject(new StatusError(outcome.reason, outcome.message));
     });
-    child.once("error", reject);
     child.once("exit", (code, signal) => {
+      clearTimeout(timer);
       // Only the timeout sets `killed`. A crash or the OOM killer does not.
       if (child.killed)
         reject(

@@ -20,7 +20,7 @@ interface ServiceOptions {
   logger: Logger;
   window(): string;
   /** The process must exit when its standard input ends. */
-  startDriver(flags: string[]): ChildProcess;
+  startDriver(flags: string[]): Promise<ChildProcess>;
 }
 
 const windowCheckMs = 60_000;
@@ -87,8 +87,7 @@ export class RebootService {
 
   async #runDriver(flags: string[]): Promise<void> {
     if (!this.#isLeading) return;
-    const driver = (this.#driver = this.#options.startDriver(flags));
-    driver.stdin?.on("error", () => undefined);
+    const driver = (this.#driver = await this.#options.startDriver(flags));
     const [code] = (await once(driver, "exit").finally(() => (this.#driver = undefined))) as [number | null];
     if (code !== 0) throw new Error(`the driver exited with ${code ?? driver.signalCode}`);
   }

@@ -1,5 +1,4 @@
 /** Starts and stops the process that tells the API's clients why a paused cluster does not serve them. */
-import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Readable } from "node:stream";
@@ -20,11 +19,10 @@ export function pauseNoticeCommand(dataDir: string, message: string): [string, .
 export async function startPauseNotice(dataDir: string): Promise<void> {
   await stopPauseNotice(dataDir);
   const [program, ...args] = pauseNoticeCommand(dataDir, pausedMessage);
-  const child = startProcess(program, args, {
+  const child = await startProcess(program, args, {
     detached: true,
     stdio: ["ignore", "ignore", "ignore", "pipe"],
   });
-  await once(child, "spawn");
   child.unref();
   writePidFile(pidPath(dataDir), child.pid!);
   await text(child.stdio[3] as Readable);

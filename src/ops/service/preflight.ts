@@ -40,7 +40,10 @@ export function requireCgroups(): void {
 export async function installPackages(packages: string[], report?: (detail: string) => void): Promise<void> {
   await requireInstallable(packages);
   // No timeout: killing apt would leave packages half installed.
-  const child = startProcess("/bin/sh", [join(import.meta.dirname, "install-packages.sh"), ...packages]);
+  const child = await startProcess("/bin/sh", [
+    join(import.meta.dirname, "install-packages.sh"),
+    ...packages,
+  ]);
   child.stdout.setEncoding("utf8").on("data", (line: string) => report?.(line.trim()));
   const [stderr] = await Promise.all([readText(child.stderr), once(child, "close")]);
   if (child.exitCode !== 0) throw new Error(stderr.trim() || `failed to install ${packages.join(", ")}`);

@@ -29,9 +29,9 @@ exit 7
 
 test("a killed node is restarted within seconds, and stopNode stops it", async (t) => {
   const { dataDir, launcher } = setUp(t, healthyNode);
-  assert.equal(startNode(dataDir, launcher, supervisor), "started");
+  assert.equal(await startNode(dataDir, launcher, supervisor), "started");
   const first = await until(() => findNode(dataDir), "the node");
-  assert.equal(startNode(dataDir, launcher, supervisor), "running");
+  assert.equal(await startNode(dataDir, launcher, supervisor), "running");
   process.kill(first.pid, "SIGKILL");
   const second = await until(() => {
     const found = findNode(dataDir);
@@ -51,7 +51,7 @@ test("a killed node is restarted within seconds, and stopNode stops it", async (
 
 test("a crashing node is restarted with backoff, and can be stopped during the backoff", async (t) => {
   const { dataDir, launcher } = setUp(t, crashingNode);
-  startNode(dataDir, launcher, supervisor);
+  await startNode(dataDir, launcher, supervisor);
   const seen = await until(() => {
     const restarts = readRestarts(dataDir);
     return restarts !== undefined && restarts.ends > 1 && restarts;
@@ -68,7 +68,7 @@ test("a crashing node is restarted with backoff, and can be stopped during the b
 
 test("a node that exits on SIGTERM is not restarted", async (t) => {
   const { dataDir, launcher } = setUp(t, healthyNode);
-  startNode(dataDir, launcher, supervisor);
+  await startNode(dataDir, launcher, supervisor);
   const node = await until(() => findNode(dataDir), "the node");
   process.kill(node.pid, "SIGTERM");
   await until(() => findSupervisor(dataDir) === undefined, "the supervisor to exit");
@@ -77,7 +77,7 @@ test("a node that exits on SIGTERM is not restarted", async (t) => {
 
 test("a failed start is not retried, and its cause remains available", async (t) => {
   const { dataDir, launcher } = setUp(t, crashingNode);
-  startNode(dataDir, launcher, supervisor);
+  await startNode(dataDir, launcher, supervisor);
   await assert.rejects(watchForFailedStart(dataDir, undefined, t.signal), {
     message: `the node exited during startup: the disk has vanished (full log: ${dataDir}/trivet.log)`,
   });
@@ -87,7 +87,7 @@ test("a failed start is not retried, and its cause remains available", async (t)
 
 test("a node with an unusable data directory is not restarted", async (t) => {
   const { dataDir, launcher } = setUp(t, crashingNode.replace("exit 7", "exit 73"));
-  startNode(dataDir, launcher, supervisor);
+  await startNode(dataDir, launcher, supervisor);
   await until(() => !isStarted(dataDir), "the supervisor to exit");
   assert.match(explainUnresponsive(dataDir), /it failed \(exit code 73\)/);
 });
@@ -96,7 +96,7 @@ test("fencing is disarmed if the node is not restarted", async (t) => {
   const program = '#!/bin/sh\n[ "$1" = stand-down ] || exit 73\nrm "$3/fencing"\n';
   const { dataDir, launcher } = setUp(t, program);
   writeFileSync(join(dataDir, "fencing"), "");
-  startNode(dataDir, launcher, supervisor);
+  await startNode(dataDir, launcher, supervisor);
   await until(() => !isStarted(dataDir), "the supervisor to exit");
   assert.throws(() => readFileSync(join(dataDir, "fencing")), { code: "ENOENT" });
 });

@@ -101,15 +101,15 @@ export function removePidFile(dataDir: string): void {
 }
 
 /** Starts the node without waiting for it. Does nothing if it is already started. */
-export function startNode(
+export async function startNode(
   dataDir: string,
   launcher: string,
   manager = isSystemdAvailable() ? systemd : supervisor,
-): "started" | "running" {
+): Promise<"started" | "running"> {
   requireNotSuperseded(dataDir);
   if (isStarted(dataDir)) return "running";
   rmSync(restartsPath(dataDir), { force: true });
-  manager(dataDir).start(launcher);
+  await manager(dataDir).start(launcher);
   return "started";
 }
 
@@ -153,7 +153,7 @@ export async function shutDownNode(dataDir: string, timeoutMs: number): Promise<
 /** Returns once the node has stopped and is starting. After a power loss in between, the node starts at boot. */
 export async function restartNode(dataDir: string, launcher: string): Promise<void> {
   await stopUntilBoot(dataDir);
-  startNode(dataDir, launcher);
+  await startNode(dataDir, launcher);
 }
 
 /** Stops the node, but leaves its systemd unit enabled. */

@@ -7,7 +7,7 @@ export interface ServiceManager {
   /** Returns whether the manager is running the node or will restart it. */
   isActive(): boolean;
   /** `launcher` is the path of the `trivet` script. Does not wait for the node to start. */
-  start(launcher: string): void;
+  start(launcher: string): Promise<void>;
   /** Stops the node and disables restarts. Containers keep running. */
   stop(timeoutMs: number): Promise<void>;
   /** Returns the last `count` lines of the node's log. */

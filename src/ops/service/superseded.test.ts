@@ -6,9 +6,12 @@ import { test } from "node:test";
 import { startNode } from "./process-control.ts";
 import { markSuperseded, requireNotSuperseded } from "./superseded.ts";
 
-test("a superseded node does not start", () => {
+test("a superseded node does not start", async () => {
   using directory = mkdtempDisposableSync(join(tmpdir(), "superseded-"));
   requireNotSuperseded(directory.path);
   markSuperseded(directory.path);
-  assert.throws(() => startNode(directory.path, "trivet", () => assert.fail("started")), /was aborted/);
+  await assert.rejects(
+    startNode(directory.path, "trivet", () => assert.fail("started")),
+    /was aborted/,
+  );
 });

@@ -17,16 +17,15 @@ export function supervisor(dataDir: string): ServiceManager {
   return {
     logLocation: logPath,
     isActive,
-    start(launcher) {
+    async start(launcher) {
       const log = openSync(logPath, "a", 0o600);
-      const child = startProcess("/bin/sh", [superviseScript, launcher, dataDir], {
+      const child = await startProcess("/bin/sh", [superviseScript, launcher, dataDir], {
         detached: true,
         stdio: ["ignore", log, log],
         cwd: "/",
-      });
-      closeSync(log);
+      }).finally(() => closeSync(log));
       child.unref();
-      if (child.pid !== undefined) writePidFile(pidPath(dataDir), child.pid);
+      writePidFile(pidPath(dataDir), child.pid!);
     },
     async stop(timeoutMs) {
       const found = findSupervisor(dataDir);

@@ -49,6 +49,7 @@ export function systemd(dataDir: string): ServiceManager {
       // "enable" also reloads the units. --force replaces a link to the unit's other location (/etc or /usr/lib).
       systemctl("enable", ...scopeFlags(), "--now", "--force", name);
       flushEnablement();
+      return Promise.resolve();
     },
     stop() {
       systemctl("disable", ...scopeFlags(), "--now", name);

@@ -14,7 +14,9 @@ export function prepareCommands(
 ): { finish(): Promise<void> } {
   if (!flags.start || isOnReadOnlyMount(commandsPrefix())) return { finish: async () => undefined };
   const { launcher, progress } = context;
-  const linking = runInBackground(launcher, ["link-commands", "--for-node", flags.dataDir]).lines();
+  const linking = runInBackground(launcher, ["link-commands", "--for-node", flags.dataDir]).then(
+    ({ lines }) => lines(),
+  );
   // Linking comes first, because it records the directories that it creates for `reset`, and the download uses them too.
   const fetching = linking.then(() =>
     findTool(launcher, "kubectl") === undefined ? startFetch(launcher) : undefined,

@@ -177,8 +177,8 @@ export async function startAndWait(
     return "done";
   });
   await endPause(options.dataDir);
-  await context.progress.step("node", () =>
-    startNode(options.dataDir, context.launcher) === "running"
+  await context.progress.step("node", async () =>
+    (await startNode(options.dataDir, context.launcher)) === "running"
       ? "already running"
       : "started in the background",
   );

@@ -11,6 +11,8 @@ import { closeGracefully } from "#lib/base/sockets.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
 import type { ChildProcess } from "#lib/host/subprocess.ts";
 
+type OwnCommand = ChildProcess & { stdin: Writable; stdout: Readable };
+
 /** The value of the HTTP Upgrade header. It is also the TLS server name on the Raft port of a voting-only node. */
 export const upgradeProtocol = "trivet-upgrade";
 /** The Certificates API never signs for this group. */
@@ -20,13 +22,20 @@ export const upgradeSubject = { commonName: "trivet:upgrade", organization: "sys
 export function acceptUpgrade(dataDir: string, socket: TLSSocket): void {
   socket.on("error", () => socket.destroy());
   const subject = socket.authorized ? socket.getPeerCertificate().subject : undefined;
-  if (subject?.CN !== upgradeSubject.commonName || subject.O !== upgradeSubject.organization) {
-    socket.write("HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-    closeGracefully(socket);
-    return;
-  }
-  const step = startOwnCommand(dataDir, "upgrade-step");
-  step.on("error", () => socket.destroy());
+  if (subject?.CN !== upgradeSubject.commonName || subject.O !== upgradeSubject.organization)
+    return refuse(socket, "403 Forbidden");
+  startOwnCommand(dataDir, "upgrade-step").then(
+    (step) => connectStep(step, socket),
+    () => refuse(socket, "503 Service Unavailable"),
+  );
+}
+
+function refuse(socket: TLSSocket, status: string): void {
+  socket.write(`HTTP/1.1 ${status}\r\nContent-Length: 0\r\nConnection: close\r\n\r\n`);
+  closeGracefully(socket);
+}
+
+function connectStep(step: OwnCommand, socket: TLSSocket): void {
   socket.write(
     `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${upgradeProtocol}\r\n\r\n`,
   );
@@ -41,10 +50,7 @@ export function acceptUpgrade(dataDir: string, socket: TLSSocket): void {
 }
 
 /** Starts a command of the release that this node runs. Its errors go to the node's log. */
-export function startOwnCommand(
-  dataDir: string,
-  ...args: string[]
-): ChildProcess & { stdin: Writable; stdout: Readable } {
+export function startOwnCommand(dataDir: string, ...args: string[]): Promise<OwnCommand> {
   const launcher = join(import.meta.dirname, "../../../trivet");
   return startProcess("/bin/sh", [launcher, ...args, "--data-dir", dataDir], {
     stdio: ["pipe", "pipe", "inherit"],

@@ -33,7 +33,7 @@ const accepted = "";
 /** Resolves once the move process has taken the lock and started. */
 export async function startMoveProcess(dataDir: string, move: Move): Promise<void> {
   const args = ["upgrade-move", JSON.stringify(move), "--data-dir", dataDir];
-  const child = startModule(join(ownTree, "src/main/trivet.ts"), args, {
+  const child = await startModule(join(ownTree, "src/main/trivet.ts"), args, {
     detached: true,
     stdio: "ignore",
     cwd: "/",

@@ -46,7 +46,7 @@ function directRestarter(dataDir: string, launcher: string, log: number): Restar
       child?.kill("SIGKILL");
       await waitForProcessExit(isRunning, stopTimeoutMs);
       const args = [launcher, "serve", "--data-dir", dataDir, "--no-create"];
-      child = startProcess("/bin/sh", args, { detached: true, stdio: ["ignore", log, log] });
+      child = await startProcess("/bin/sh", args, { detached: true, stdio: ["ignore", log, log] });
       child.unref();
     },
     exitReason() {

@@ -4,7 +4,9 @@
  */
 import type { Socket } from "node:net";
 import { setTimeout as delay } from "node:timers/promises";
+import { toError } from "#lib/base/errors.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
+import type { ChildProcess } from "#lib/host/subprocess.ts";
 
 /** The IPC messages of `trivet fetch-tool`: "asking" before the download, and "answered" once a server responds. */
 export type FetchEvent = "asking" | "answered";
@@ -13,8 +15,9 @@ export type FetchEvent = "asking" | "answered";
 const responseTimeoutMs = 2_000;
 
 /** Starts downloading kubectl. The returned function waits for the download and returns its messages. */
-export function startFetch(launcher: string): () => Promise<string[]> {
-  const { child, lines } = runInBackground(launcher, ["fetch-tool", "kubectl"]);
+export async function startFetch(launcher: string): Promise<() => Promise<string[]>> {
+  const { child, lines } = await runInBackground(launcher, ["fetch-tool", "kubectl"]);
+  if (child === undefined) return lines;
   const timedOut = Promise.withResolvers<void>();
   let hasResponse = false;
   child.on("message", (event: FetchEvent) => {
@@ -35,12 +38,17 @@ export function startFetch(launcher: string): () => Promise<string[]> {
  * `lines` waits for the command and returns its standard error. Until then, the command does not keep this process
  * alive.
  */
-export function runInBackground(launcher: string, args: string[]) {
-  const child = startProcess(launcher, args, { stdio: ["ignore", "ignore", "pipe", "ipc"] });
+export async function runInBackground(
+  launcher: string,
+  args: string[],
+): Promise<{ child?: ChildProcess; lines: () => Promise<string[]> }> {
+  const child = await startProcess(launcher, args, { stdio: ["ignore", "ignore", "pipe", "ipc"] }).catch(
+    toError,
+  );
+  if (child instanceof Error) return { lines: async () => [child.message] };
   const stderr = child.stderr as Socket;
   let text = "";
   stderr.setEncoding("utf8").on("data", (chunk: string) => (text += chunk));
-  child.once("error", (error) => (text += error.message));
   const closed = new Promise((resolve) => stderr.once("close", resolve));
   for (const handle of [child, child.channel, stderr]) handle?.unref();
   const lines = async (): Promise<string[]> => {

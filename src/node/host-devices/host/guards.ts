@@ -2,7 +2,6 @@
  * While no kubelet runs, nothing revokes a container's access to an unplugged device, whose number the next device may
  * get. A guard is a shell that outlives the kubelet, and kills the container in that case. It sleeps until then.
  */
-import { once } from "node:events";
 import { readIfExists, writeFileAtomic } from "#lib/host/files.ts";
 import type { PinnedFile } from "#lib/host/pinned.ts";
 import { startProcess } from "#lib/host/subprocess.ts";
@@ -44,13 +43,12 @@ export class Guards {
   /** `processList` is the container's cgroup.procs. `nodes` has the host's device nodes by path. */
   async start(processList: string, nodes: ReadonlyMap<string, PinnedFile>): Promise<Guard> {
     const args = [processList, this.#sessionFile, String(this.#session), ...nodes.keys()];
-    const child = startProcess("bash", ["--norc", "-c", script, "trivet-device-guard", ...args], {
+    const child = await startProcess("bash", ["--norc", "-c", script, "trivet-device-guard", ...args], {
       cwd: "/",
       env: { PATH: process.env["PATH"] },
       detached: true,
       stdio: ["pipe", "ignore", "ignore", ...nodes.values().map(({ fd }) => fd)],
     });
-    await once(child, "spawn");
     child.unref();
     return { activate: () => void child.stdin?.destroy(), dismiss: () => void child.kill("SIGKILL") };
   }

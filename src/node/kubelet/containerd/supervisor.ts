@@ -6,7 +6,7 @@
 import { closeSync, existsSync, openSync } from "node:fs";
 import { chmod, copyFile, link, mkdir, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { FatalError, ignoreErrorCodes } from "#lib/base/errors.ts";
+import { errorMessage, FatalError, ignoreErrorCodes } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { grpcCodeOf } from "#lib/grpc/errors.ts";
 import { isDiskFull } from "#lib/host/disk-space.ts";
@@ -255,24 +255,23 @@ class Supervisor implements Containerd {
     const log = openSync(join(dir, "containerd.log"), "a");
     const [command, ...args] = [...(wrapper?.() ?? []), program, "--config", join(dir, "config.toml")];
     // Pods descend from containerd, and must get the host's setting.
-    const child = withHugePages(() =>
+    const child = await withHugePages(() =>
       startProcess(command, args, {
         env: environment,
         detached: true,
         stdio: ["ignore", log, log],
         cwd: "/",
       }),
-    );
-    closeSync(log);
-    let failure: Error | undefined;
-    child.on("error", (error) => {
-      failure = error;
-    });
+    )
+      .finally(() => closeSync(log))
+      .catch((cause: unknown) => {
+        throw new FatalError("unsupported", `failed to start containerd: ${errorMessage(cause)}`, { cause });
+      });
     child.unref();
-    this.pid = child.pid ?? 0;
+    this.pid = child.pid!;
     this.adopted = false;
     await writeFile(join(dir, "containerd.pid"), String(this.pid));
-    const hasExited = () => failure !== undefined || (child.exitCode ?? child.signalCode) !== null;
+    const hasExited = () => (child.exitCode ?? child.signalCode) !== null;
     const state = async () => ((await isListening(this.socket)) ? "listening" : hasExited() && "exited");
     const outcome = await waitUntil(state, { clock: this.#clock, timeoutMs: startTimeoutMs, intervalMs: 25 });
     if (outcome === "listening" && (await this.#lacksCri())) {
@@ -282,8 +281,8 @@ class Supervisor implements Containerd {
     }
     // SIGKILL comes from outside, so it is no reason to give up: the supervisor starts containerd again.
     if (outcome === "listening" || child.signalCode === "SIGKILL") return;
-    const reason = failure ? failure.message : lastLogLine(join(dir, "containerd.log"));
-    throw new FatalError("unsupported", `failed to start containerd: ${reason}`, { cause: failure });
+    const reason = lastLogLine(join(dir, "containerd.log"));
+    throw new FatalError("unsupported", `failed to start containerd: ${reason}`);
   }
 
   /** containerd is considered alive while its event stream is open. */

@@ -5,6 +5,7 @@
  */
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { dirname } from "node:path";
+import { errorMessage } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { Semaphore } from "#lib/async/semaphore.ts";
 import { run, startProcess } from "#lib/host/subprocess.ts";
@@ -52,7 +53,8 @@ export class Inhibitor {
         this.#options.logger.warn("failed to set logind's InhibitDelayMaxSec", { error: String(error) }),
       );
       if (seconds === 0) this.#release();
-      else this.#holder ??= this.#acquire();
+      else if (this.#holder === undefined)
+        await this.#acquire().catch((error: unknown) => this.#retryLater(errorMessage(error)));
     });
   }
 
@@ -70,22 +72,21 @@ export class Inhibitor {
     await run("systemctl", ["kill", "--signal=HUP", "systemd-logind.service"], { timeoutMs });
   }
 
-  #acquire(): ChildProcess {
-    const { clock, logger } = this.#options;
+  async #acquire(): Promise<void> {
     const args = ["--what=shutdown", "--mode=delay", "--who=Trivet", "--why=Pods need time to terminate"];
-    const child = startProcess("systemd-inhibit", [...args, "/bin/sh", "-c", holderScript, match]);
+    const child = await startProcess("systemd-inhibit", [...args, "/bin/sh", "-c", holderScript, match]);
+    this.#holder = child;
     let stderr = "";
-    const onExit = (reason: string) => {
-      if (this.#holder !== child) return;
-      this.#release();
-      logger.warn("failed to hold the shutdown inhibitor lock; will retry", { why: reason });
-      this.#timer = clock.setTimer(retryMs, () => void this.hold(this.#seconds));
-    };
-    child.stdin.on("error", () => undefined);
     child.stderr.on("data", (text: Buffer) => (stderr = text.toString().trim()));
     child.stdout.on("data", () => void this.#checkForShutdown());
-    child.on("error", ({ message }) => onExit(message)).on("exit", () => onExit(stderr));
-    return child;
+    child.on("exit", () => this.#holder === child && this.#retryLater(stderr));
+  }
+
+  #retryLater(reason: string): void {
+    const { clock, logger } = this.#options;
+    this.#release();
+    logger.warn("failed to hold the shutdown inhibitor lock; will retry", { why: reason });
+    this.#timer = clock.setTimer(retryMs, () => void this.hold(this.#seconds));
   }
 
   #release(): void {

@@ -91,7 +91,7 @@ async function* serviceLogs(root: PinnedFile, { ownLog }: LogLocations, query: Q
 async function* journal(args: readonly string[], signal: AbortSignal): AsyncGenerator<Buffer> {
   // Include stderr in the response, so that the client sees errors such as an invalid pattern.
   const command = ["-c", 'exec journalctl "$@" 2>&1', "sh", "--utc", "--no-pager", "--output=short-precise"];
-  const child = startProcess("/bin/sh", [...command, ...args], {
+  const child = await startProcess("/bin/sh", [...command, ...args], {
     stdio: ["ignore", "pipe", "ignore"],
     signal,
   });

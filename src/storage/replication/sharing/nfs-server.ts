@@ -2,7 +2,6 @@
  * The kernel's NFS server for one volume. It lives in the network, mount and UTS namespaces of its nfsdcld process,
  * which outlives the node's process. A veth device is its only connection.
  */
-import { once } from "node:events";
 import { existsSync, globSync } from "node:fs";
 import { mkdir, open, readdir, readlink, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
@@ -143,12 +142,11 @@ export class NfsServer {
     const environment = ["env", `LD_LIBRARY_PATH=${libraryDirs.join(":")}`];
     const daemon = [path, "--foreground", "--pipefsdir=/run/pipefs", `--storagedir=${stateDir}`];
     await using log = await open(logPath, "w");
-    const child = startProcess("unshare", [...namespaces, ...shell, ...environment, ...daemon], {
+    const child = await startProcess("unshare", [...namespaces, ...shell, ...environment, ...daemon], {
       cwd: "/",
       detached: true,
       stdio: ["ignore", log.fd, log.fd],
     });
-    await once(child, "spawn");
     child.unref();
     const isReady = (): Promise<boolean> => isWatchingPipe(child.pid!);
     await waitUntil(async () => child.exitCode !== null || (await isReady()), processWait);
