@@ -23,6 +23,7 @@ import type {
 import { hasReason, StatusError, toError } from "#lib/base/errors.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import type { Leases } from "#lib/backend/leases.ts";
+import { isPaged } from "#lib/backend/pages.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { validateTransaction } from "#lib/backend/transaction.ts";
 import { WatchHub } from "#lib/backend/watch-hub.ts";
@@ -38,6 +39,7 @@ import { clientLeases } from "./client-leases.ts";
 import type { WireHeader, WireRangeResponse, WireTxnResponse } from "./client-messages.ts";
 import { KeySpace } from "./client-messages.ts";
 import { watchFromHistory } from "./client-history.ts";
+import { PageReader } from "./client-pages.ts";
 import { VipCandidacy } from "./client-vip-candidacy.ts";
 import { fromByteString, toByteString } from "./byte-strings.ts";
 import { RetentionWindow } from "#datastore/store/retention.ts";
@@ -83,6 +85,7 @@ export class EtcdBackend implements Backend {
   /** The IDs of the members that are candidates for the API server's virtual IP. */
   readonly #vipCandidates = new Set<string>();
   readonly #health: EtcdHealthMonitor;
+  readonly #pages = new PageReader((request, maxBytes) => this.#readPage(request, maxBytes));
   readonly #online = new Map<string, ExternalMember>();
   #members = new Map<string, ExternalMember>();
   /** The highest revision seen in any response. */
@@ -137,6 +140,7 @@ export class EtcdBackend implements Backend {
     validateTransaction({ compare: [], success: [{ type: "range", request }], failure: [] });
     const { limit = 0 } = request;
     const maxKeys = limit === 0 ? Infinity : limit;
+    if (isPaged(request)) return this.#pages.read(request, maxKeys);
     const first = await this.#readPage({ ...request, limit: Math.min(maxKeys, keysPerPage) });
     if (request.countOnly === true || request.end === undefined)
       return { ...first, more: limit > 0 && first.count > limit };
@@ -420,9 +424,12 @@ export class EtcdBackend implements Backend {
     });
   }
 
-  async #readPage(request: RangeRequest): Promise<RangeResult> {
+  async #readPage(request: RangeRequest, maxBytes?: number): Promise<RangeResult> {
     const wire = this.#keys.rangeRequest(request);
-    return this.#keys.rangeResult(await this.#call<WireRangeResponse>("KV", "Range", wire, "read"), request);
+    return this.#keys.rangeResult(
+      await this.#call<WireRangeResponse>("KV", "Range", wire, "read", maxBytes),
+      request,
+    );
   }
 
   async #fetchRevision(): Promise<number> {
@@ -436,8 +443,9 @@ export class EtcdBackend implements Backend {
     method: string,
     request: object,
     kind: "read" | "write",
+    maxResponseBytes?: number,
   ): Promise<T> {
-    const response = await this.#connection.call<T>(service, method, request, kind);
+    const response = await this.#connection.call<T>(service, method, request, kind, maxResponseBytes);
     this.#latestRevision = Math.max(this.#latestRevision, Number(response.header.revision));
     return response;
   }

@@ -46,7 +46,13 @@ export class EtcdConnection {
   }
 
   /** Makes a unary call. Rejects with the StatusErrors that `Backend` documents. */
-  async call<T>(service: EtcdService, method: string, request: object, kind: CallKind): Promise<T> {
+  async call<T>(
+    service: EtcdService,
+    method: string,
+    request: object,
+    kind: CallKind,
+    maxResponseBytes?: number,
+  ): Promise<T> {
     if (this.#callsInFlight >= maxCalls)
       throw new StatusError("TooManyRequests", "etcdserver: too many requests", {
         details: { retryAfterSeconds: 1 },
@@ -59,7 +65,7 @@ export class EtcdConnection {
         if (this.#closed) throw closedError();
         const index = this.#endpointIndex;
         try {
-          const options = { timeoutMs: deadline - Date.now() };
+          const options = { timeoutMs: deadline - Date.now(), maxResponseBytes };
           return await this.#client().call<T>(etcdMethod(service, method), request, options);
         } catch (failure) {
           if (!(failure instanceof GrpcError)) throw failure;

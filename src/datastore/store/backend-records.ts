@@ -50,7 +50,8 @@ export function writeRangeRequest(out: ByteWriter, request: RangeRequest): void 
     (request.serializable === true ? 1 : 0) |
     (request.keysOnly === true ? 2 : 0) |
     (request.countOnly === true ? 4 : 0) |
-    (request.end === undefined ? 0 : 8);
+    (request.end === undefined ? 0 : 8) |
+    (request.paged === true ? 16 : 0);
   out.byte(flags).key(request.key);
   if (request.end !== undefined) out.key(request.end);
   out.integer(request.limit ?? 0).integer(request.revision ?? 0);
@@ -67,6 +68,7 @@ export function readRangeRequest(reader: ByteReader): RangeRequest {
   if ((flags & 1) !== 0) request.serializable = true;
   if ((flags & 2) !== 0) request.keysOnly = true;
   if ((flags & 4) !== 0) request.countOnly = true;
+  if ((flags & 16) !== 0) request.paged = true;
   return request;
 }
 

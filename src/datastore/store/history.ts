@@ -54,6 +54,14 @@ export class History {
     return { kvs, count: kvs.length };
   }
 
+  /** Yields the keys of a range as they were at `revision`. Each value is read when it is reached. */
+  *scan(request: RangeRequest, revision: number): Generator<KeyValue> {
+    for (const head of this.#options.index.range(request.key, endOf(request))) {
+      const kv = this.#versionAt(head, revision, request.keysOnly === true);
+      if (kv !== undefined) yield kv;
+    }
+  }
+
   /**
    * Returns about `limit` events from `fromRevision` on. It never splits a revision. `upTo` is the last revision
    * covered, which is at most `newestRevision`.

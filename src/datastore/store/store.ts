@@ -19,6 +19,7 @@ import type {
   WatchRequest,
 } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
+import { isPaged, takePage } from "#lib/backend/pages.ts";
 import type { TransactionState } from "#lib/backend/transaction.ts";
 import {
   checkFence,
@@ -433,6 +434,8 @@ export class Store implements TransactionState, WatchHistory {
     const { countOnly = false } = request;
     const [revision, limit] = [request.revision || Infinity, request.limit || Infinity];
     if (request.end === undefined && revision === Infinity) return this.#getSingleKey(request);
+    if (isPaged(request))
+      return { revision: this.revision, ...takePage(this.#history.scan(request, revision), limit) };
     const { kvs, count } = this.#history.range(request, revision, countOnly ? 0 : limit);
     return { revision: this.revision, kvs, count, more: count > limit };
   }

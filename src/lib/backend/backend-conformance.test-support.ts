@@ -10,6 +10,7 @@ import { after, before, describe, test } from "node:test";
 import type { Backend, KeyValue, Transaction, Watch, WatchEvent } from "./backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { prefixEnd } from "./key-range.ts";
+import { pageBytes, readPages } from "./pages.ts";
 
 export interface OpenBackend {
   backend: Backend;
@@ -253,6 +254,25 @@ const cases: [string, (client: TestClient) => Promise<void>][] = [
       assert.deepEqual(new Uint8Array((await client.get("bytes"))?.value ?? []), bytes);
       assert.equal((await client.get("empty"))?.value.length, 0);
       assert.deepEqual(new Uint8Array((await client.get("large"))?.value ?? []), large);
+    },
+  ],
+  [
+    "a range is read in pages that are bounded in bytes",
+    async (client) => {
+      const names = [..."abcdefghijkl"];
+      let revision = 0;
+      for (const name of names) revision = await client.put(name, name.repeat(name < "c" ? 1 : 900_000));
+      await client.remove("d");
+      const pages: string[] = [];
+      const range = { key: client.prefix, end: prefixEnd(client.prefix), revision };
+      for await (const { kvs } of readPages(client.backend, range)) {
+        const bytes = kvs.slice(0, -1).reduce((sum, { value }) => sum + value.length, 0);
+        assert.ok(bytes < pageBytes, `a page has ${bytes} bytes before its last key`);
+        pages.push(...kvs.map(({ value }) => decoder.decode(value.subarray(0, 1))));
+      }
+      assert.deepEqual(pages, names);
+      const keys = await client.backend.range({ ...range, paged: true, keysOnly: true });
+      assert.deepEqual([client.names(keys.kvs), keys.more], [names, false]);
     },
   ],
   [

@@ -39,6 +39,11 @@ export interface RangeRequest {
   serializable?: boolean;
   keysOnly?: boolean;
   countOnly?: boolean;
+  /**
+   * Also ends the result once it has `pageBytes` (`pages.ts`). The rest of the range is not examined: `count` is then the
+   * number of keys returned, and `more` can be true although no key follows. Use `readPages` for a range of unknown size.
+   */
+  paged?: boolean;
 }
 
 export interface RangeResult {

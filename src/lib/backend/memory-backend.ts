@@ -21,6 +21,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { inKeyRange } from "./key-range.ts";
 import type { Leases } from "./leases.ts";
 import { grantedSeconds, leaseExistsError, leaseNotFoundError } from "./leases.ts";
+import { isPaged, takePage } from "./pages.ts";
 import type { TransactionState } from "./transaction.ts";
 import {
   checkReadRevision,
@@ -202,13 +203,11 @@ class MemoryState implements TransactionState, WatchHistory {
       if (kv !== undefined && kv.version > 0) found.push(kv);
     }
     const limit = request.limit === undefined || request.limit === 0 ? found.length : request.limit;
-    const kvs = request.countOnly === true ? [] : found.slice(0, limit);
-    return {
-      revision: this.revision,
-      kvs: kvs.map((kv) => (request.keysOnly === true ? { ...kv, value: new Uint8Array(0) } : { ...kv })),
-      count: found.length,
-      more: found.length > limit,
-    };
+    const kvs = (request.countOnly === true ? [] : found.slice(0, limit)).map((kv) =>
+      request.keysOnly === true ? { ...kv, value: new Uint8Array(0) } : { ...kv },
+    );
+    if (isPaged(request)) return { revision: this.revision, ...takePage(kvs, request.limit || Infinity) };
+    return { revision: this.revision, kvs, count: found.length, more: found.length > limit };
   }
 
   hasLease(id: string): boolean {

@@ -35,6 +35,8 @@ export interface CallOptions {
   metadata?: Readonly<Record<string, string>>;
   /** Keeps connecting until the deadline, instead of failing with the first attempt. */
   waitForReady?: boolean;
+  /** Overrides the channel's limit. A larger response fails the call with ResourceExhausted. */
+  maxResponseBytes?: number | undefined;
 }
 
 export interface ServiceName {
@@ -116,7 +118,7 @@ export class GrpcChannel implements Disposable {
     method: ProtoMethod,
     request: object,
     onResponse: (response: never) => unknown,
-    { timeoutMs = Infinity, signal, metadata, waitForReady = false }: CallOptions = {},
+    { timeoutMs = Infinity, signal, metadata, waitForReady = false, ...limits }: CallOptions = {},
   ): Promise<void> {
     const ended = new AbortController();
     const cancel = (): void => ended.abort(new GrpcError("Canceled", "context canceled"));
@@ -125,7 +127,7 @@ export class GrpcChannel implements Disposable {
     const timer = deadlineMs === Infinity ? undefined : setTimeout(expire, timeoutMs);
     if (signal?.aborted) cancel();
     signal?.addEventListener("abort", cancel);
-    const { maxResponseBytes = 64 << 20 } = this.#options;
+    const maxResponseBytes = limits.maxResponseBytes ?? this.#options.maxResponseBytes ?? 64 << 20;
     const call = {
       method,
       request,
