@@ -143,6 +143,8 @@ function containerdConfig(
 root = ${quote(join(dir, "root"))}
 state = ${quote(join(dir, "state"))}
 oom_score = ${canLowerOomScore ? -999 : 0}
+# Without this key, 2.3.9 and 2.4.4 load /etc/containerd/conf.d over these settings. Trivet has already merged those files.
+imports = []
 
 [grpc]
   address = ${quote(socket)}

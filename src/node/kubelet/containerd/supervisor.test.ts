@@ -15,8 +15,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
+import { parse } from "smol-toml";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
+import { mergeConfig } from "./merge-config.ts";
 import { findDaemon, isAlive, stopDaemon } from "./processes.ts";
 import { startContainerd } from "./supervisor.ts";
 import { RuntimeClient } from "../cri/runtime-client.ts";
@@ -65,6 +67,16 @@ test("containerd leaves the NRI socket to another runtime, for as long as that l
   await stopDaemon(dir);
   await start();
   assert.doesNotMatch(config(), /socket_path/);
+});
+
+test("containerd is told to import no files, with and without merged drop-ins", async (t) => {
+  const { dir, start } = setUp(t);
+  const imports = () => parse(readFileSync(join(dir, "config.toml"), "utf8"))["imports"];
+  await start();
+  assert.deepEqual(imports(), []);
+  const dropIn = { path: "a.toml", text: 'imports = ["/etc/containerd/conf.d/*.toml"]' };
+  const merged = mergeConfig(readFileSync(join(dir, "config.toml"), "utf8"), [dropIn]);
+  assert.deepEqual(parse(merged)["imports"], []);
 });
 
 test("containerd counts as started when it responds, not when it listens", async (t) => {
