@@ -9,6 +9,7 @@ import { systemClock as clock } from "#lib/async/system-clock.ts";
 import { readJournal } from "#ops/undo/journal/read.ts";
 import { Recorder } from "#ops/undo/journal/recorder.ts";
 import { listSegments } from "#ops/undo/journal/segments.ts";
+import { listVersions } from "#ops/undo/journal/thinning.ts";
 import { keysOnDisk, restoreDataKeys, withDecrypt } from "./offline.ts";
 import { firstTrust, secrets, TestCluster } from "./encryption.test-support.ts";
 import { allowDiscardingKeys, defaultKeyPath, KeyFiles } from "./own/key-files.ts";
@@ -253,4 +254,6 @@ test("the undo journal keeps Secrets encrypted, and does not record a rotation a
   );
   assert.deepEqual((changes[1]!.before() as { data?: unknown }).data, { password: btoa("of a") });
   assert.equal((await read({}))!.gaps.length, 1);
+  const segment = readFileSync((await listSegments(directory)).at(-1)!.path);
+  assert.match([...listVersions(segment, "deleted")].at(-1)!.id, /^Secret\/.+\/a$/, "it can be thinned out");
 });

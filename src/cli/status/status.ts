@@ -2,6 +2,7 @@
  * `trivet status`: prints the state of the node and its cluster. Members and voters are those of the Raft datastore. A
  * witness is a member that counts toward quorum but runs no pods.
  */
+import { formatDuration } from "#kube/kinds/time.ts";
 import { requireControlPlane, requireNode } from "#ops/admin-client/node-access.ts";
 import { formatBackupStatus as backupLines } from "#ops/backup/status-lines.ts";
 import type { Problem } from "#ops/diagnostics/problem.ts";
@@ -80,6 +81,7 @@ export function reportLines(status: StatusReport): string[] {
   if (status.replicatedVolumes !== undefined) lines.push(replicationLine(status.replicatedVolumes));
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
   lines.push(...backupLines(status, Date.now()));
+  if (status.undoHistory !== undefined) lines.push(undoLine(status.undoHistory, Date.now()));
   for (const warning of status.warnings ?? []) lines.push(`warning: ${warning}`);
   if (status.restarts !== undefined) lines.push(restartsLine(status.restarts));
   if (ha.members.length > 0) {
@@ -113,6 +115,18 @@ export function reportLines(status: StatusReport): string[] {
   if (status.problems !== undefined) lines.push("", ...problemLines(status.problems));
   if (status.resilience !== undefined) lines.push("", ...resilienceLines(status.resilience));
   return lines;
+}
+
+function undoLine(reach: NonNullable<NodeStatus["undoHistory"]>, nowMs: number): string {
+  const { since, thinnedChanges: changes, thinnedDeletions: deletions, gapUntil } = reach;
+  const age = (time: string): string => formatDuration(Math.max(nowMs - Date.parse(time), 0));
+  const parts = [
+    `undo history: reaches back ${age(since)}`,
+    changes && `${age(changes.until)} for the busiest objects, such as ${changes.object}`,
+    deletions && `${age(deletions.until)} for the largest deletions, such as ${deletions.object}`,
+    gapUntil && `this node may have missed changes until ${age(gapUntil)} ago`,
+  ];
+  return printable([parts.filter(Boolean).join("; ")]);
 }
 
 function replicationLine(volumes: readonly VolumeSummary[]): string {

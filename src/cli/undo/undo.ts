@@ -15,7 +15,7 @@ import { titleOf, typeOf } from "#ops/undo/plan/identity.ts";
 import { formatTime } from "#ops/undo/plan/moment.ts";
 import { matchesSelection } from "#ops/undo/plan/selection.ts";
 import type { Step } from "#ops/undo/plan/step.ts";
-import { formatCount } from "#ops/undo/plan/step.ts";
+import { formatCount, unavailableNote } from "#ops/undo/plan/step.ts";
 import { dryRunPlan } from "#ops/undo/dry-run.ts";
 import { nameOf, reportSteps, formatSteps, summarize } from "#ops/undo/report.ts";
 import { json, printable } from "../shared/output.ts";
@@ -118,6 +118,9 @@ async function undo(
 
   const failed = [...failures].map(([step, error]) => ({ ...nameOf(step.object), error }));
   if (flags.format === "json") context.print(json({ steps: reports, hints, failed }));
+  const unavailable = steps.filter(({ isUnavailable }) => isUnavailable).length;
+  if (failed.length === 0 && unavailable > 0)
+    throw new Error(`skipped ${formatCount(unavailable, "object")}: ${unavailableNote}`);
   if (failed.length === 0) return;
   context.progress.line(printable(failed.map(({ object, error }) => `  ${object}: ${error}`)));
   throw new Error(

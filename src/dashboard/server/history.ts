@@ -21,6 +21,7 @@ import { planRollback } from "#ops/undo/plan/rollback.ts";
 import type { Step } from "#ops/undo/plan/step.ts";
 import { NotInHistoryError } from "#ops/undo/plan/step.ts";
 import type { Change } from "#ops/undo/plan/timeline.ts";
+import { completeChanges, keptVersions } from "#ops/undo/plan/timeline.ts";
 import { describeGaps, summarize } from "#ops/undo/report.ts";
 import { gatherPlanInputs } from "#ops/undo/plan-inputs.ts";
 import { withVolumeData } from "#ops/undo/volume-trash.ts";
@@ -45,7 +46,7 @@ const revisionAnnotationPrefix = "metadata.annotations.deployment.kubernetes.io/
 export async function readHistory(viewer: Viewer, scope: Partial<HistoryObject>): Promise<ChangeHistory> {
   const { client, journal } = viewer;
   const catalog = catalogOf(viewer);
-  const inScope = journal.changes.filter((change) => isInScope(change, scope));
+  const inScope = completeChanges(journal.changes.filter((change) => isInScope(change, scope)));
   const all = await filterReadable(viewer, catalog, inScope);
   const shown = all.slice(-maxChanges);
   const objects = new ObjectClient(client, catalog);
@@ -123,7 +124,7 @@ export async function restoreObject(
 
 function catalogOf({ journal, definitions }: Viewer): Catalog {
   const crdChanges = journal.changes.filter(({ identity }) => typeOf(identity) === crdType);
-  return new Catalog([...crdChanges.flatMap((change) => change.before() ?? []), ...definitions]);
+  return new Catalog([...keptVersions(crdChanges), ...definitions]);
 }
 
 function isInScope({ identity }: Change, { type, namespace, name }: Partial<HistoryObject>): boolean {

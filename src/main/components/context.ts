@@ -16,6 +16,7 @@ import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
 import type { NodeBackups } from "#ops/backup/on-demand.ts";
 import type { AddressWatcher } from "#ops/setup/address-watcher.ts";
 import type { NodeMigrations } from "../data-migrations/migrate-node.ts";
+import type { UndoReach } from "#ops/undo/journal/contents.ts";
 
 export interface NodeContext {
   dataDir: string;
@@ -54,6 +55,7 @@ export interface ClusterServices {
   migrations: { isFinished: boolean; finish(): Promise<void> };
   /** Undefined with an external datastore. */
   backups: NodeBackups | undefined;
+  undoJournal: { reach(): UndoReach | undefined };
 }
 
 /** The API port opens first, so that `trivet status` works without a quorum. Its routes depend on the current phase. */

@@ -70,7 +70,8 @@ export function managementOptions(
       // Without a quorum, reading the Node would only delay the response.
       const ownNode = datastore.ready ? await readOwnNode() : undefined;
       const current = phase();
-      const { addons, backups } = current.services ?? {};
+      const { addons, backups, undoJournal } = current.services ?? {};
+      const undoHistory = undoJournal?.reach();
       const hasStarted = current.name === "running";
       const apiAddress = hasStarted ? current.apiAddress : undefined;
       const warnings = [
@@ -86,6 +87,7 @@ export function managementOptions(
         etcdApi: etcdEndpoint(identity),
         addonNotes: [node.hostAddress, apiAddress, addons, mesh].flatMap((each) => each?.notes() ?? []),
         ...backups?.status(),
+        ...(undoHistory && { undoHistory }),
         ...(warnings.length > 0 && { warnings }),
       };
     },

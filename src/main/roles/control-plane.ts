@@ -197,7 +197,7 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   const addons = lifecycle.add("add-ons", await startAddons(node, api, client));
   // Close the port before stopping the add-ons, or their resources would briefly return NotFound.
   lifecycle.add("API port", { close: api.drain });
-  return { client, addons, migrations, backups };
+  return { client, addons, migrations, backups, undoJournal: recorder };
 }
 
 function startApiAddress(node: ControlPlaneContext, api: NodeApi, renew: Renew): { notes(): string[] } {

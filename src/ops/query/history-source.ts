@@ -9,7 +9,7 @@ import { readBackupValues } from "#datastore/replica/backup/backup-values.ts";
 import { checkSecrets } from "#cluster/recovery/backup.ts";
 import { withDecrypt } from "#apiserver/encryption/offline.ts";
 import type { Journal } from "#ops/undo/journal/read.ts";
-import { parseObject } from "#ops/undo/journal/event-filter.ts";
+import { parseObject } from "#ops/undo/journal/record.ts";
 import { isTracked } from "#ops/undo/plan/tracked.ts";
 import type { HistorySource } from "#ops/undo/plan-inputs.ts";
 import type { BackupInput, PassphraseFlags } from "#ops/backup/backup-file.ts";

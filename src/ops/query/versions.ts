@@ -12,6 +12,7 @@ import { Catalog } from "#ops/undo/plan/catalog.ts";
 import { crdType, typeOf } from "#ops/undo/plan/identity.ts";
 import { formatTime } from "#ops/undo/plan/moment.ts";
 import type { Change } from "#ops/undo/plan/timeline.ts";
+import { keptVersions } from "#ops/undo/plan/timeline.ts";
 import { queryAuthors } from "./authors.ts";
 import { readNodeJournal } from "./decryption-keys.ts";
 import { queryLocalState } from "./state-query.ts";
@@ -79,16 +80,22 @@ export async function readVersions(
 
 /**
  * Returns the versions that only the undo journal still has. The result of a change is the next change's previous
- * state.
+ * state. They start with the last change whose previous state is thinned.
  */
-export function olderRows(changes: readonly Change[], oldest: Row | undefined): Row[] {
+export function olderRows(all: readonly Change[], oldest: Row | undefined): Row[] {
+  const changes = all.slice(
+    Math.max(
+      all.findLastIndex(({ isThinned }) => isThinned),
+      0,
+    ),
+  );
   const rows = changes.map(({ type, revision, timeMs }, index) => ({
     revision,
     time: formatTime(timeMs),
     object: type === "deleted" ? undefined : (changes[index + 1]?.before() ?? oldest?.object),
   }));
   const [first] = changes;
-  if (first?.before() !== undefined)
+  if (!first?.isThinned && first?.before() !== undefined)
     rows.unshift({ revision: first.revision - 1, time: "", object: first.before() });
   return rows.filter(({ revision }) => revision < (oldest?.revision ?? Infinity));
 }
@@ -114,7 +121,7 @@ export function toVersions(rows: readonly Row[], authors: readonly Author[] = []
 async function readCatalog(context: OperationContext, dataDir: string, journal: Change[]): Promise<Catalog> {
   const sql = "SELECT object FROM versions WHERE kind = 'CustomResourceDefinition' ORDER BY revision";
   const { rows } = await queryLocalState(context, dataDir, { sql, rowsMax: Infinity });
-  const past = journal.flatMap((each) => (typeOf(each.identity) === crdType && each.before()) || []);
+  const past = keptVersions(journal.filter(({ identity }) => typeOf(identity) === crdType));
   return new Catalog([...past, ...rows.map(([text]) => parseExactJson(String(text)) as KubeObject)]);
 }
 

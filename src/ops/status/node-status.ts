@@ -59,6 +59,8 @@ export const backupStatusSchema = v.object({
   problems: strings,
 });
 
+const thinned = v.object({ until: v.string(), object: v.string() });
+
 export const nodeStatusSchema = v.object({
   ready: v.boolean(),
   node: v.string(),
@@ -104,6 +106,15 @@ export const nodeStatusSchema = v.object({
       destination: v.string(),
       last: v.exactOptional(v.object({ name: v.string(), time: v.string() })),
       error: v.exactOptional(v.string()),
+    }),
+  ),
+  /** How far back undo works on this node; see `UndoReach`. Absent while the undo history is off. */
+  undoHistory: v.exactOptional(
+    v.object({
+      since: v.string(),
+      thinnedChanges: v.exactOptional(thinned),
+      thinnedDeletions: v.exactOptional(thinned),
+      gapUntil: v.exactOptional(v.string()),
     }),
   ),
   /** Conditions that need an administrator's attention. */

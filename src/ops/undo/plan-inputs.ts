@@ -16,7 +16,7 @@ import { formatTime } from "./plan/moment.ts";
 import type { Selection, SelectionFlags } from "./plan/selection.ts";
 import { parseSelection } from "./plan/selection.ts";
 import type { Change } from "./plan/timeline.ts";
-import { Timeline } from "./plan/timeline.ts";
+import { keptVersions, Timeline } from "./plan/timeline.ts";
 
 export type HistorySource =
   | {
@@ -43,7 +43,7 @@ export async function gatherPlanInputs(
     "backup" in source
       ? source.backup
       : source.journal.changes.flatMap((each) =>
-          typeOf(each.identity) === crdType ? (each.before() ?? []) : each.identity,
+          typeOf(each.identity) === crdType ? keptVersions([each]) : each.identity,
         );
   const catalog = new Catalog([
     ...pastObjects.filter((each) => typeOf(each) === crdType),

@@ -16,6 +16,7 @@ import { matchesSelection, matchesLabels } from "./plan/selection.ts";
 import type { Step } from "./plan/step.ts";
 import { formatCount } from "./plan/step.ts";
 import type { Change, Timeline } from "./plan/timeline.ts";
+import { knownBefore } from "./plan/timeline.ts";
 
 const actionLabels: Record<Step["action"], { sign: string; planned: string; done: string }> = {
   create: { sign: "+", planned: "to restore", done: "restored" },
@@ -93,7 +94,7 @@ export interface DeletionReport {
 export function reportDeletions(timeline: Timeline, selection: Selection): DeletionReport[] {
   const isGone = ({ identity }: Change) => timeline.current(idOf(identity)) === undefined;
   const isListed = (change: Change) => {
-    const object = change.before();
+    const object = knownBefore(change);
     return (
       matchesLabels(selection, object) && matchesSelection(selection, object) && !requiresExplicitName(object)
     );
@@ -114,12 +115,16 @@ export function describeHistoryRange({ start }: Journal, nowMs: number): string 
   return `history reaches back to ${formatTime(start.timeMs)} (${formatAgo(start.timeMs, nowMs)}, revision ${start.revision})`;
 }
 
-/** Describes the gaps in the history after `revision`. */
-export function describeGaps({ gaps }: Journal, revision = 0): string[] {
-  return gaps
+/** Describes what is missing from the history after `revision`. */
+export function describeGaps({ gaps, changes }: Journal, revision = 0): string[] {
+  const thinned = changes.findLast((change) => change.isThinned && change.revision > revision);
+  const lines = gaps
     .filter(({ to }) => to.revision > revision)
     .map(
       ({ from, to }) =>
         `This node may have missed changes between ${formatTime(from.timeMs)} and ${formatTime(to.timeMs)}; each control-plane node has its own history.`,
     );
+  if (thinned !== undefined)
+    lines.push(`To save space, the busiest objects lost versions from before ${formatTime(thinned.timeMs)}.`);
+  return lines;
 }

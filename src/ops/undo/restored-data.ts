@@ -5,7 +5,7 @@
 import type { Backend, KeyValue } from "#lib/backend/backend.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { parseObject } from "./journal/event-filter.ts";
+import { parseObject } from "./journal/record.ts";
 import { DataGraph, policyFieldOf, representsData, statefulSetType, withSpec } from "./plan/data-graph.ts";
 import { guardRestore } from "./plan/data-guard.ts";
 import { crdType, titleOf, typeOf } from "./plan/identity.ts";

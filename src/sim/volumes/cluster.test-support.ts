@@ -32,7 +32,7 @@ import { storageControllers } from "#storage/local/plan/controllers.ts";
 import { executePlan } from "#ops/undo/execute.ts";
 import { readJournal } from "#ops/undo/journal/read.ts";
 import { Recorder } from "#ops/undo/journal/recorder.ts";
-import { parseObject } from "#ops/undo/journal/event-filter.ts";
+import { parseObject } from "#ops/undo/journal/record.ts";
 import { retainedIdsOf } from "#ops/undo/plan/data-graph.ts";
 import { isTracked } from "#ops/undo/plan/tracked.ts";
 import { dryRunPlan } from "#ops/undo/dry-run.ts";

@@ -5,25 +5,26 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { readKernelFile } from "#lib/host/kernel-file.ts";
+import { containerMemoryBytes } from "#lib/host/memory.ts";
 import { parseCpuList } from "#node/config/cpu-list.ts";
 import { cpuNanoSeconds, memoryUsage, numberOf } from "../stats/cgroup-usage.ts";
 import type { CgroupFiles, MemoryUsage } from "../stats/cgroup-usage.ts";
 
 /** Each limit is Infinity if it is not set. */
 export class NodeLimits {
+  readonly #root: string;
   readonly #version: 1 | 2;
   readonly #read: CgroupFiles;
 
   constructor(root = "/sys/fs/cgroup") {
+    this.#root = root;
     this.#version = existsSync(join(root, "cgroup.controllers")) ? 2 : 1;
     this.#read = (controller, file) =>
       readKernelFile(join(root, this.#version === 1 ? controller : "", file));
   }
 
   async memoryBytes(): Promise<number> {
-    return this.#version === 2
-      ? limitOf(await this.#read("memory", "memory.max"))
-      : limitOf(numberOf(await this.#read("memory", "memory.stat"), "hierarchical_memory_limit"));
+    return containerMemoryBytes(this.#root);
   }
 
   /** The CPU quota as a number of CPUs, rounded down to thousandths. */

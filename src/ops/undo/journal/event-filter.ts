@@ -3,13 +3,11 @@
  * rollback`. It drops heartbeats, status updates and objects that controllers derive, so an idle cluster adds nothing
  * to the journal. It runs for every write, so it compares bytes instead of parsing JSON where it can.
  */
-import { parseExactJson } from "#lib/base/exact-json.ts";
 import type { WatchEvent } from "#lib/backend/backend.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Point } from "../plan/timeline.ts";
 import { isDerived, isTrackedKind } from "../plan/tracked.ts";
 import type { JournalRecord } from "./record.ts";
-import { encodeEncrypted, identityOf } from "./record.ts";
+import { encodeEncrypted, identityOf, parseObject } from "./record.ts";
 
 const headPattern = /^\{"kind":"([^"]+)","apiVersion":"(?:([^"/]+)\/)?[^"/]+","metadata":\{"name":/;
 /** Long enough for the longest possible kind, group and version. */
@@ -36,21 +34,11 @@ export function toJournalChange({
   if (isTerminating(json)) return undefined;
   const after = asBuffer(kv.value);
   const previousValue = (): Buffer =>
-    previous.encrypted ? encodeEncrypted(kv.key, previous.encrypted) : json;
+    previous.encrypted ? encodeEncrypted(kv.key, previous.encrypted, json) : json;
   if (type === "delete" || isTerminating(after)) return { type: "deleted", json: previousValue() };
   // Encryption key rotation rewrites identical values.
   if (!isTrackedValue(after) || after.equals(json) || isStatusUpdate(json, after)) return undefined;
   return { type: "changed", json: previousValue() };
-}
-
-/** Returns undefined if the value is not a Kubernetes object. The etcd API can store arbitrary values. */
-export function parseObject(json: Uint8Array): KubeObject | undefined {
-  try {
-    const object = parseExactJson(asBuffer(json).toString("utf8")) as Partial<KubeObject> | null;
-    return typeof object?.metadata?.name === "string" ? (object as KubeObject) : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 function isTrackedValue(json: Buffer): boolean {

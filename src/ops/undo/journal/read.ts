@@ -2,14 +2,12 @@
  * Reads the undo journal, the node's log of object changes for `trivet undelete` and `trivet rollback`. The node may be
  * writing the files, so records count only once a "seen" marker follows them. Objects are parsed lazily.
  */
-import { readFile } from "node:fs/promises";
-import { ignoreErrorCodes } from "#lib/base/errors.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Change, ChangeType, Point } from "../plan/timeline.ts";
+import { thinnedChange } from "../plan/timeline.ts";
 import type { JournalRecord } from "./record.ts";
-import { decodeRecords, decodeEncrypted, identityOf } from "./record.ts";
-import { listSegments } from "./segments.ts";
-import { parseObject } from "./event-filter.ts";
+import { decodeRecords, decodeEncrypted, identityOf, parseObject } from "./record.ts";
+import { readSegments } from "./segments.ts";
 
 export interface Journal {
   /** The oldest and the newest state that can be reconstructed. */
@@ -35,9 +33,7 @@ export async function readJournal(
   decrypt?: Decrypt,
 ): Promise<Journal | undefined> {
   let journal: Journal | undefined;
-  for (const { path } of await listSegments(directory)) {
-    // The node may just have removed its oldest file.
-    const bytes = (await readFile(path).catch(ignoreErrorCodes("ENOENT"))) ?? Buffer.alloc(0);
+  for await (const bytes of readSegments(directory)) {
     let batch: (JournalRecord | undefined)[] = [];
     let isSegmentStart = true;
     for (const { record } of decodeRecords(bytes)) {
@@ -51,9 +47,10 @@ export async function readJournal(
       const mayHaveGap = isSegmentStart || batch.some((each) => each === undefined || each.type === "gap");
       if (mayHaveGap && end.revision > journal.end.revision)
         journal.gaps.push({ from: journal.end, to: end });
-      for (const each of batch)
-        if (each !== undefined && each.revision > afterRevision) addChange(journal, each);
-      journal.end = end;
+      // A batch appears twice while the node merges its file into the previous one.
+      const known = journal.changes.at(-1)?.revision ?? afterRevision;
+      for (const each of batch) if (each !== undefined && each.revision > known) addChange(journal, each);
+      if (end.revision >= journal.end.revision) journal.end = end;
       batch = [];
       isSegmentStart = false;
     }
@@ -74,12 +71,13 @@ async function decryptRecord(
   }
 }
 
-function addChange(journal: Journal, { type, revision, timeMs, json }: JournalRecord): void {
-  const identity = parseObject(identityOf(json) ?? json);
+function addChange(journal: Journal, { type, isThinned, revision, timeMs, json }: JournalRecord): void {
+  const identity = parseObject(isThinned ? json : (identityOf(json) ?? json));
   if (identity === undefined) return;
   let parsed: KubeObject | undefined;
   const before = () => (type === "created" ? undefined : (parsed ??= parseObject(json)));
-  journal.changes.push({ type: type as ChangeType, revision, timeMs, identity, before });
+  const change = { type: type as ChangeType, revision, timeMs, identity, before };
+  journal.changes.push(isThinned ? thinnedChange(change) : change);
   // A new journal is backfilled from the datastore's history, so a change can be older than the first marker.
   if (timeMs < journal.start.timeMs) journal.start = { ...journal.start, timeMs };
 }

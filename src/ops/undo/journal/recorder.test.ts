@@ -18,6 +18,7 @@ import { MemoryBackend } from "#lib/backend/memory-backend.ts";
 import type { Clock } from "#lib/base/ports.ts";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { until } from "#lib/testing/until.test-support.ts";
+import { keptVersions } from "../plan/timeline.ts";
 import { readJournal } from "./read.ts";
 import { Recorder } from "./recorder.ts";
 import { encodeMarker } from "./record.ts";
@@ -60,6 +61,8 @@ async function setUp(t: TestContext, { maxBytes = 1 << 20 } = {}) {
     timers,
     read,
     write,
+    catchUp: () => recorder.catchUp(),
+    reach: () => recorder.reach(),
     advance: (ms: number) => (nowMs += ms),
     compact: async () => backend.compact(await backend.readRevision()),
     async fork() {
@@ -197,14 +200,46 @@ test("reports an error while the journal is not writable, and loses no changes",
   assert.deepEqual(await node.changeLog(), ["created a", "created b"]);
 });
 
-test("drops the oldest changes at the size limit, and moves the journal's start", async (t) => {
-  const node = await setUp(t, { maxBytes: 8000 });
+test("a busy object loses its own oldest versions, and a deletion stays", async (t) => {
+  const node = await setUp(t, { maxBytes: 64_000 });
+  await node.put("precious", { data: { v: "1" } });
+  await node.put("precious", { data: { v: "2" } });
+  await node.remove("precious");
+  const { start } = (await node.read())!;
+  for (let count = 0; count < 60; count++) {
+    node.advance(1000);
+    await node.put("busy", { data: { count, filler: "x".repeat(4000) } });
+    await node.catchUp();
+  }
+  const journal = (await node.read())!;
+  assert.ok(journal.sizeBytes <= 64_000, `${journal.sizeBytes} bytes`);
+  assert.deepEqual([journal.start, journal.gaps], [start, []]);
+  const [precious, busy] = Map.groupBy(journal.changes, ({ identity }) => identity.metadata.name).values();
+  assert.deepEqual(
+    keptVersions(precious!).map((each) => each["data"]),
+    [{ v: "1" }, { v: "2" }],
+  );
+  const counts = keptVersions(busy!).map((each) => (each["data"] as { count: number }).count);
+  assert.ok(counts.length >= 8 && counts.at(-1) === 58 && counts[0] === 59 - counts.length, counts.join());
+  assert.ok((await listSegments(node.directory)).length < 30, "thinned files are merged");
+
+  const until = new Date(busy!.findLast(({ isThinned }) => isThinned)!.timeMs).toISOString();
+  const since = new Date(start.timeMs).toISOString();
+  const reach = { since, thinnedChanges: { until, object: "configmap/busy" } };
+  assert.deepEqual(node.reach(), reach);
+  await node.whileDown(async () => undefined);
+  await node.catchUp();
+  assert.deepEqual(node.reach(), reach);
+});
+
+test("drops the oldest records if nothing can be thinned out, and moves the journal's start", async (t) => {
+  const node = await setUp(t, { maxBytes: 2000 });
   for (let count = 0; count < 20; count++) {
-    await node.put("a", { data: { count, filler: "x".repeat(1000) } });
-    await node.read();
+    await node.put(`object-${count}`);
+    await node.catchUp();
   }
   const { sizeBytes, start, changes, gaps } = (await node.read())!;
-  assert.ok(sizeBytes <= 8000 && changes.length >= 5, `${changes.length} changes in ${sizeBytes} bytes`);
+  assert.ok(sizeBytes <= 2000 && changes.length >= 5, `${changes.length} changes in ${sizeBytes} bytes`);
   assert.deepEqual([start.revision, gaps], [changes[0]!.revision - 1, []]);
 });
 

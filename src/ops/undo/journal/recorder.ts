@@ -11,10 +11,11 @@ import { valueIn } from "#kube/contracts/config-key.ts";
 import { clusterSettings, retentionMs } from "#kube/contracts/cluster-settings.ts";
 import { settingsName, settingsNamespace } from "#kube/contracts/settings.ts";
 import type { Point } from "../plan/timeline.ts";
+import type { UndoReach } from "./contents.ts";
 import { readLastSetting, writeLastSetting } from "./last-setting.ts";
-import { encodeRecord, encodeMarker } from "./record.ts";
-import { journalDirectory, maxJournalBytes, Segments } from "./segments.ts";
-import { parseObject, toJournalChange } from "./event-filter.ts";
+import { encodeRecord, encodeMarker, parseObject } from "./record.ts";
+import { journalDirectory, Segments } from "./segments.ts";
+import { toJournalChange } from "./event-filter.ts";
 
 const settingsKey = `/registry/configmaps/${settingsNamespace}/${settingsName}`;
 const flushDelayMs = 1000;
@@ -30,6 +31,7 @@ export interface RecorderOptions {
   directory: string;
   clock: Clock;
   logger: Logger;
+  /** Replaces both size limits of the journal. */
   maxBytes?: number;
 }
 
@@ -52,7 +54,7 @@ export class Recorder {
 
   constructor(options: RecorderOptions) {
     this.#options = options;
-    this.#segments = new Segments(options.directory, options.maxBytes ?? maxJournalBytes);
+    this.#segments = new Segments(options.directory, options.maxBytes);
     this.#restart();
   }
 
@@ -81,6 +83,11 @@ export class Recorder {
         "ServiceUnavailable",
         `failed to write this node's undo history: ${this.#error.message}`,
       );
+  }
+
+  /** Returns undefined while the history is off, or has not been opened. */
+  reach(): UndoReach | undefined {
+    return this.#segments.reach();
   }
 
   async close(): Promise<void> {

@@ -7,6 +7,7 @@ import { definedType, crdType, idOf, ownersOf, toId, typeOf } from "./identity.t
 import { accountOfToken } from "./special-kinds.ts";
 import { isUnfinished } from "./step.ts";
 import type { Change, Timeline } from "./timeline.ts";
+import { keptVersions, knownBefore } from "./timeline.ts";
 import { retainedVolumeOf } from "./volumes.ts";
 
 /** An object as it was at a revision. */
@@ -15,26 +16,39 @@ export interface Root {
   revision: number;
 }
 
-/** Returns the roots, their dependents at each root's revision that have since been deleted, and all prerequisites. */
-export function withCascade(timeline: Timeline, roots: readonly Root[]): KubeObject[] {
+/**
+ * Returns the roots, their dependents at each root's revision that have since been deleted, and all prerequisites.
+ * `thinned` has the identities of the roots and dependents whose version is no longer in the history.
+ */
+export function withCascade(
+  timeline: Timeline,
+  roots: readonly Root[],
+): { objects: KubeObject[]; thinned: KubeObject[] } {
   // Process the earliest deletion first, because its revision has the objects before any other deletion changed them.
   const sorted = roots.toSorted((a, b) => a.revision - b.revision);
   const dependents = indexByParentKey(timeline, sorted[0]?.revision ?? Infinity);
   const found = new Map<string, KubeObject>();
+  const thinned = new Map<string, KubeObject>();
   for (const { object: root, revision } of sorted) {
-    const queue = [root];
+    const queue: KubeObject[] = [];
+    const enqueue = (id: string): void => {
+      const identity = timeline.thinnedAt(id, revision);
+      const object = identity ? undefined : timeline.at(id, revision);
+      if (identity !== undefined) thinned.set(id, identity);
+      if (object !== undefined) queue.push(object);
+    };
+    enqueue(idOf(root));
     for (const object of queue) {
       if (found.has(idOf(object))) continue;
       found.set(idOf(object), object);
-      for (const key of ownKeysOf(object))
-        for (const id of dependents.get(key) ?? []) {
-          const dependent = timeline.at(id, revision);
-          if (dependent !== undefined) queue.push(dependent);
-        }
+      for (const key of ownKeysOf(object)) for (const id of dependents.get(key) ?? []) enqueue(id);
     }
   }
   addPrerequisites(timeline, found);
-  return [...found.values()];
+  return {
+    objects: [...found.values()],
+    thinned: [...thinned.values()].filter((each) => !found.has(idOf(each))),
+  };
 }
 
 /** Maps each direct deletion to the deletions that it caused. */
@@ -46,7 +60,7 @@ export function groupDeletions(timeline: Timeline): Map<Change, Change[]> {
     const id = idOf(change.identity);
     // Deletions in a recreated namespace were not caused by the old namespace's deletion.
     if (change.type === "created") for (const key of keysById.get(id) ?? []) causes.delete(key);
-    const object = change.type === "deleted" ? change.before() : undefined;
+    const object = change.type === "deleted" ? knownBefore(change) : undefined;
     if (object === undefined) continue;
     const cause = parentKeysOf(object)
       .map((key) => causes.get(key))
@@ -85,7 +99,7 @@ function ownKeysOf(object: KubeObject): string[] {
 function indexByParentKey(timeline: Timeline, afterRevision: number): Map<string, Set<string>> {
   const deleted = timeline.changes
     .filter(({ type, revision }) => type === "deleted" && revision > afterRevision)
-    .flatMap((change) => change.before() ?? []);
+    .flatMap((change) => knownBefore(change) ?? []);
   const ids = new Map<string, Set<string>>();
   for (const object of [...deleted, ...timeline.allTerminating()])
     for (const key of parentKeysOf(object))
@@ -96,10 +110,9 @@ function indexByParentKey(timeline: Timeline, afterRevision: number): Map<string
 /** Adds the required Namespaces, CRDs, ServiceAccounts and volumes, without their other dependents. */
 function addPrerequisites(timeline: Timeline, found: Map<string, KubeObject>): void {
   const crdIds = new Map(
-    timeline.changes
-      .filter(({ type, identity }) => type === "deleted" && typeOf(identity) === crdType)
-      .flatMap((change) => change.before() ?? [])
-      .map((crd) => [definedType(crd), idOf(crd)]),
+    keptVersions(
+      timeline.changes.filter(({ type, identity }) => type === "deleted" && typeOf(identity) === crdType),
+    ).map((crd) => [definedType(crd), idOf(crd)]),
   );
   for (const object of found.values()) {
     const { namespace } = object.metadata;
@@ -111,7 +124,8 @@ function addPrerequisites(timeline: Timeline, found: Map<string, KubeObject>): v
     ];
     for (const id of needed) {
       if (id === undefined || found.has(id)) continue;
-      const [live, past] = [timeline.current(id), timeline.lastDeletion(id)?.before()];
+      const [live, deletion] = [timeline.current(id), timeline.lastDeletion(id)];
+      const past = live && deletion?.isThinned ? undefined : deletion?.before();
       if (past !== undefined && (live === undefined || isUnfinished(live, past))) found.set(id, past);
     }
   }

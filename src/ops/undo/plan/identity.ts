@@ -39,9 +39,9 @@ export function isControlled(object: KubeObject): boolean {
   return ownersOf(object).some((owner) => owner.controller === true);
 }
 
-/** Returns the type that a CRD defines, or undefined if the object is not a CRD. */
+/** Returns the type that a CRD defines, or undefined if the object is not a CRD, or only the identity of one. */
 export function definedType(object: KubeObject): string | undefined {
-  if (typeOf(object) !== crdType) return undefined;
+  if (typeOf(object) !== crdType || object["spec"] === undefined) return undefined;
   const { names, group } = object["spec"] as { names: { kind: string }; group: string };
   return `${names.kind}.${group}`;
 }

@@ -16,9 +16,12 @@ import {
   preparePod,
   prepareSecret,
 } from "./special-kinds.ts";
+import type { Root } from "./cascade.ts";
+import { withCascade } from "./cascade.ts";
 import type { Step } from "./step.ts";
-import { isUnfinished } from "./step.ts";
+import { isUnfinished, unavailableStep } from "./step.ts";
 import type { Timeline } from "./timeline.ts";
+import { keptVersions } from "./timeline.ts";
 import { planRecreatedClaim, prepareClaim, prepareSnapshot, prepareVolume } from "./volumes.ts";
 
 /** Kind-specific adjustments. Each modifies the step in place. */
@@ -34,14 +37,15 @@ const preparers = new Map<string, (step: Step, timeline: Timeline) => void>([
 
 const rolloutHistory = new Set(["ReplicaSet.apps", "ControllerRevision.apps"]);
 
-/** `isNamed` reports whether the user selected the object by name. */
+/** Restores the roots with their cascade. `isNamed` reports whether the user selected the object by name. */
 export function planRestores(
   timeline: Timeline,
-  objects: readonly KubeObject[],
+  roots: readonly Root[],
   isNamed: (object: KubeObject) => boolean,
 ): Step[] {
+  const { objects, thinned } = withCascade(timeline, roots);
   const restoredIds = new Set(objects.map(idOf));
-  return objects.flatMap((object): Step | [] => {
+  const steps = objects.flatMap((object): Step | [] => {
     const past = versionToRestore(timeline, object);
     const live = timeline.current(idOf(past));
     if (live !== undefined) return planForExisting(timeline, past, live) ?? [];
@@ -65,6 +69,7 @@ export function planRestores(
       step.notes.push(`restored without its owner, ${owner.kind} ${owner.name}, which no longer exists`);
     return step;
   });
+  return [...steps, ...thinned.filter((each) => !timeline.current(idOf(each))).map(unavailableStep)];
 }
 
 export function planCreation(timeline: Timeline, past: KubeObject): Step {
@@ -104,9 +109,7 @@ function versionToRestore(timeline: Timeline, object: KubeObject): KubeObject {
     .filter(({ identity }) => identity.metadata.uid === object.metadata.uid);
   const isUninstalled = (each: KubeObject) => helmStatusOf(each)?.startsWith("uninstall") === true;
   if (helmStatusOf(object) === "uninstalling")
-    return (
-      history.flatMap((change) => change.before() ?? []).findLast((each) => !isUninstalled(each)) ?? object
-    );
-  const status = history.at(-1)?.before()?.["status"];
+    return keptVersions(history).findLast((each) => !isUninstalled(each)) ?? object;
+  const status = keptVersions(history.slice(-1))[0]?.["status"];
   return status === undefined || !isBuiltIn(typeOf(object)) ? object : { ...object, status };
 }

@@ -1,7 +1,6 @@
 /** Plans `trivet rollback`, which reverts objects to their content at a revision or before their last change. */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Root } from "./cascade.ts";
-import { withCascade } from "./cascade.ts";
 import { contentDiffers, withContentOf } from "./content.ts";
 import { containsData } from "./data-guard.ts";
 import { idOf, isControlled, ownersOf, typeOf } from "./identity.ts";
@@ -11,9 +10,9 @@ import type { Selection } from "./selection.ts";
 import { matchesSelection, describeTarget, firstMissing, matchesLabels, isByName } from "./selection.ts";
 import { helmStatusOf, isUnmodifiedDefaultAccount } from "./special-kinds.ts";
 import type { Plan, Step } from "./step.ts";
-import { formatCount, isUnfinished, NotInHistoryError } from "./step.ts";
+import { formatCount, isUnfinished, NotInHistoryError, unavailableStep } from "./step.ts";
 import type { Change, Timeline } from "./timeline.ts";
-import { lastBurst } from "./timeline.ts";
+import { knownBefore, lastBurst } from "./timeline.ts";
 
 export interface RollbackRequest {
   selection: Selection;
@@ -40,6 +39,11 @@ export function planRollback(timeline: Timeline, request: RollbackRequest): Plan
   const steps = new Map<string, Step>();
   const deleted: Root[] = [];
   for (const [id, revision] of revisions) {
+    const thinned = timeline.thinnedAt(id, revision);
+    if (thinned !== undefined && !isNamed(thinned)) {
+      steps.set(id, unavailableStep(thinned));
+      continue;
+    }
     const [past, live] = [timeline.at(id, revision), timeline.current(id)];
     if (past !== undefined && (live === undefined || live.metadata.uid !== past.metadata.uid))
       deleted.push({ object: past, revision });
@@ -47,7 +51,7 @@ export function planRollback(timeline: Timeline, request: RollbackRequest): Plan
       live && (past === undefined ? planNewerObject(live, prune) : planChangedObject(timeline, live, past));
     if (step !== undefined) steps.set(id, step);
   }
-  for (const step of planRestores(timeline, withCascade(timeline, deleted), isNamed))
+  for (const step of planRestores(timeline, deleted, isNamed))
     if (!steps.has(idOf(step.object))) steps.set(idOf(step.object), step);
   return { steps: [...steps.values()], hints };
 }
@@ -70,19 +74,23 @@ function selectObjects(
   { selection, at, upTo }: RollbackRequest,
   isNamed: (object: KubeObject) => boolean,
 ): KubeObject[] {
-  const statesOf = (identity: KubeObject): KubeObject[] => {
+  const pastOf = (identity: KubeObject): { object: KubeObject | undefined; isThinned: boolean } => {
     const id = idOf(identity);
-    const past = at === undefined ? lastChange(timeline, id, upTo)?.before() : timeline.at(id, at);
-    return [timeline.current(id), past].filter((each) => each !== undefined);
+    if (at === undefined) {
+      const change = lastChange(timeline, id, upTo);
+      return { object: change && knownBefore(change), isThinned: change?.isThinned === true };
+    }
+    const thinned = timeline.thinnedAt(id, at);
+    return { object: thinned ?? timeline.at(id, at), isThinned: thinned !== undefined };
   };
+  const statesOf = (identity: KubeObject): KubeObject[] =>
+    [timeline.current(idOf(identity)), pastOf(identity).object].filter((each) => each !== undefined);
+  // The labels of a thinned version are unknown, so it may be selected.
+  const mayMatchLabels = (identity: KubeObject): boolean =>
+    statesOf(identity).some((state) => matchesLabels(selection, state)) || pastOf(identity).isThinned;
   const all = timeline.identities();
-  const direct = new Set(
-    all.filter(
-      (each) =>
-        matchesSelection(selection, each) && statesOf(each).some((state) => matchesLabels(selection, state)),
-    ),
-  );
-  const existing = [...direct].filter((each) => at === undefined || timeline.at(idOf(each), at));
+  const direct = new Set(all.filter((each) => matchesSelection(selection, each) && mayMatchLabels(each)));
+  const existing = [...direct].filter((each) => at === undefined || pastOf(each).object);
   const missing = firstMissing(selection, existing);
   if (missing !== undefined)
     throw new NotInHistoryError(
@@ -119,11 +127,13 @@ function beforeLastChanges(
   };
 }
 
-/** Returns the newest change whose previous content differs from the content at `upTo`. */
+/** Returns the newest change whose previous content differs from the content at `upTo`, or is unknown. */
 function lastChange(timeline: Timeline, id: string, upTo: number): Change | undefined {
   const current = timeline.at(id, upTo);
   return timeline.changesOf(id).findLast((change) => {
-    const before = change.revision > upTo ? undefined : change.before();
+    if (change.revision > upTo) return false;
+    if (change.isThinned) return true;
+    const before = change.before();
     if (before === undefined) return false;
     if (current === undefined) return true;
     // Skip the intermediate states of an undelete, which no user wrote.

@@ -26,6 +26,8 @@ export interface Step {
   notes: string[];
   /** For a PVC, the one of `notes` that says what happens to its data. */
   dataNote?: string;
+  /** The object is left because the history no longer has the requested version. The request has failed for it. */
+  isUnavailable?: true;
 }
 
 export interface Plan {
@@ -36,6 +38,14 @@ export interface Plan {
 /** The history does not contain the requested state. The caller adds the history's time range to the message. */
 export class NotInHistoryError extends Error {
   override name = "NotInHistoryError";
+}
+
+export const unavailableNote =
+  "that version was dropped from the history to save space: restore it with --from BACKUP";
+
+/** The step for an object whose requested version is thinned. */
+export function unavailableStep(identity: KubeObject): Step {
+  return { action: "leave", object: identity, notes: [unavailableNote], isUnavailable: true };
 }
 
 /** Reports whether an interrupted run wrote `live`, but did not restore its owners or field managers. */

@@ -3,7 +3,8 @@
  * any object at any datastore revision.
  */
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { definedType, idOf, toId, typeOf } from "./identity.ts";
+import { definedType, idOf, titleOf, toId, typeOf } from "./identity.ts";
+import { NotInHistoryError } from "./step.ts";
 import { isTracked, isTrackedName } from "./tracked.ts";
 
 export interface Point {
@@ -18,8 +19,34 @@ export interface Change extends Point {
   type: ChangeType;
   /** Contains at least apiVersion, kind, namespace, name and UID. */
   identity: KubeObject;
-  /** Returns the object before the change, or undefined for a creation. */
+  /** The object before the change was dropped to save space. The identity of such a deletion also has the owners. */
+  isThinned?: boolean;
+  /** Returns the object before the change, or undefined for a creation. Throws NotInHistoryError if it is thinned. */
   before(): KubeObject | undefined;
+}
+
+export function thinnedChange(change: Change): Change {
+  const before = (): never => {
+    throw new NotInHistoryError(`that version of ${titleOf(change.identity)} was dropped to save space`);
+  };
+  return { ...change, isThinned: true, before };
+}
+
+/** Returns the earlier versions that these changes still have. */
+export function keptVersions(changes: readonly Change[]): KubeObject[] {
+  return changes.flatMap((change) => (change.isThinned ? [] : (change.before() ?? [])));
+}
+
+/** Returns the changes that follow the last thinned one of their object. */
+export function completeChanges(changes: readonly Change[]): Change[] {
+  const thinned = changes.filter(({ isThinned }) => isThinned);
+  const lastThinned = new Map(thinned.map(({ identity, revision }) => [idOf(identity), revision]));
+  return changes.filter(({ identity, revision }) => revision > (lastThinned.get(idOf(identity)) ?? 0));
+}
+
+/** Returns the object before the change, or its identity if it is thinned. */
+export function knownBefore(change: Change): KubeObject | undefined {
+  return change.isThinned ? change.identity : change.before();
 }
 
 export class Timeline {
@@ -75,13 +102,19 @@ export class Timeline {
 
   /**
    * Returns the object at a revision, or undefined if it did not exist. Its status may be newer, because status updates
-   * are not recorded.
+   * are not recorded. Throws NotInHistoryError if that version is thinned.
    */
   at(id: string, revision: number): KubeObject | undefined {
-    const next = this.changesOf(id).find((change) => change.revision > revision);
+    const next = this.#nextChange(id, revision);
     if (next !== undefined) return next.before();
     const live = this.#live.get(id);
     return isTerminating(live) ? undefined : live;
+  }
+
+  /** Returns the object's identity if its version at a revision was dropped to save space. */
+  thinnedAt(id: string, revision: number): KubeObject | undefined {
+    const next = this.#nextChange(id, revision);
+    return next?.isThinned ? next.identity : undefined;
   }
 
   /** Returns the live object, unless it is being deleted. */
@@ -101,6 +134,10 @@ export class Timeline {
 
   allTerminating(): KubeObject[] {
     return [...this.#live.values()].filter((object) => this.#isBeingDeleted(object));
+  }
+
+  #nextChange(id: string, revision: number): Change | undefined {
+    return this.changesOf(id).find((change) => change.revision > revision);
   }
 
   #isBeingDeleted(object: KubeObject): boolean {

@@ -1,7 +1,6 @@
 /** Plans `trivet undelete`: selects the deletions to undo, and finds the objects as they were just before each one. */
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Root } from "./cascade.ts";
-import { withCascade } from "./cascade.ts";
 import { idOf, isControlled, titleOf, typeOf } from "./identity.ts";
 import { requiresExplicitName } from "./tracked.ts";
 import { formatTime } from "./moment.ts";
@@ -11,7 +10,7 @@ import { matchesSelection, describeTarget, firstMissing, matchesLabels, isByName
 import type { Plan } from "./step.ts";
 import { formatCount, NotInHistoryError } from "./step.ts";
 import type { Change, Timeline } from "./timeline.ts";
-import { burstGapMs, lastBurst } from "./timeline.ts";
+import { burstGapMs, knownBefore, lastBurst } from "./timeline.ts";
 
 export interface UndeleteRequest {
   selection: Selection;
@@ -42,10 +41,13 @@ export function planUndelete(timeline: Timeline, request: UndeleteRequest): Plan
   if (missing !== undefined) throw missingTargetError(timeline, missing, at);
   if (roots.length === 0) throw new NotInHistoryError("no deleted object matches");
   const isNamed = (object: KubeObject) => isByName(selection) && matchesSelection(selection, object);
-  return { steps: planRestores(timeline, withCascade(timeline, roots), isNamed), hints };
+  return { steps: planRestores(timeline, roots, isNamed), hints };
 }
 
 function rootAt(timeline: Timeline, selection: Selection, id: string, revision: number): Root[] {
+  const thinned = isByName(selection) ? undefined : timeline.thinnedAt(id, revision);
+  // Its labels are unknown, so it may be selected.
+  if (thinned !== undefined) return requiresExplicitName(thinned) ? [] : [{ object: thinned, revision }];
   const object = timeline.at(id, revision);
   return matchesLabels(selection, object) && (isByName(selection) || !requiresExplicitName(object))
     ? [{ object, revision }]
@@ -100,7 +102,9 @@ function hintsAbout(timeline: Timeline, deletion: Change): string[] {
     .filter((each) => each.identity.metadata.namespace === identity.metadata.name && isGone(timeline, each))
     .filter(
       (each) =>
-        !isControlled(each.before() ?? each.identity) && !timeline.at(idOf(each.identity), revision - 1),
+        !isControlled(knownBefore(each) ?? each.identity) &&
+        !timeline.thinnedAt(idOf(each.identity), revision - 1) &&
+        !timeline.at(idOf(each.identity), revision - 1),
     );
   if (justBefore[0] !== undefined)
     hints.push(
