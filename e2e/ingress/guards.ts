@@ -5,7 +5,6 @@
  * real nginx proxy. The Services v1, v2 and v3 are echo servers.
  */
 import assert from "node:assert/strict";
-import { spellingsOf } from "#ingress/config/reserved-headers.ts";
 import { acmeAnnotation } from "#ingress/names.ts";
 import { sendRequest, expectResponses, startPod } from "./clients.ts";
 import type { Pod } from "./clients.ts";
@@ -60,7 +59,7 @@ export const guardScenarios: Scenarios = {
       ["a.test/admin;x", 400],
       ["a.test/Admin/x", 400],
       ["a.test/Administer", "v1"],
-      ["a.test//x//%61%2f\\?//", { url: "/x/a%2F%5C?//" }],
+      ["a.test//x//%61%2f\\?//", { url: "/x//%61%2f%5C?//" }],
       ["a.test/x/..;/admin", 400],
       ["a.test/x/..%5Cadmin", 400],
       ["a.test/x#/../admin", 400],
@@ -95,6 +94,8 @@ export const guardScenarios: Scenarios = {
         "x-forwarded-prefix": "/p",
       }),
     );
+    const spellingsOf = (name: string): string[] =>
+      ["-", "_", ".", "~"].flatMap((each) => [name.replace("-", each), name.replaceAll("-", each)]);
     const forged = (...names: string[]) => ({
       headers: Object.fromEntries(names.flatMap(spellingsOf).map((name) => [name, ["forged", "forged"]])),
     });

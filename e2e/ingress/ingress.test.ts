@@ -11,6 +11,7 @@ import { authenticationScenarios } from "./authentication.ts";
 import { forwardingScenarios } from "./forwarding.ts";
 import { chartScenarios } from "./charts.ts";
 import { expectResponses, startPod } from "./clients.ts";
+import { deliveryScenarios } from "./deliveries.ts";
 import { browserScenarios } from "./browsers.ts";
 import { gatewayScenarios } from "./gateways.ts";
 import { grpcRouteScenarios } from "./grpc-routes.ts";
@@ -41,6 +42,7 @@ const scenarios = {
   ...listenerScenarios,
   ...ownAddressScenarios,
   ...httpRouteScenarios,
+  ...deliveryScenarios,
   ...grpcRouteScenarios,
   ...tlsRouteScenarios,
   ...acmeScenarios,

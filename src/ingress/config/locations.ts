@@ -7,8 +7,11 @@ import type { Profile, Transport } from "../plan/model.ts";
 import { block, lua } from "./directives.ts";
 import type { Lines } from "./directives.ts";
 
-/** The body of a request that is retried or mirrored is buffered on the node's disk, so its size is limited. */
+/** The limit of a body without a length that is retried or mirrored, which `bodies.lua` cannot always guard. */
 const maxBufferedBodyBytes = 256 << 20;
+
+/** See `exchange.lua`. Any `error_page` in a location overrides that of the server block. */
+export const resendPage = "error_page 306 = @resend";
 
 /**
  * Headers for HTTP/1.1 backends. Each location repeats them, because any `proxy_set_header` in a location overrides all
@@ -48,12 +51,13 @@ export class Locations {
       mirrors.map((_, index) => `mirror mirror-${name}-${index}`),
       basicAuth && ['set $trivet_realm ""', 'set $trivet_users ""'],
       basicAuth && ["auth_basic $trivet_realm", "auth_basic_user_file files/$trivet_users"],
-      'set $trivet_target ""',
+      ['set $trivet_target ""', 'set $trivet_relay ""'],
       "set_by_lua_block $trivet_host { return Exchanges.enter_profile() }",
       externalAuth && `auth_request auth-${name}`,
-      (externalAuth ?? basicAuth) && lua("access", "Exchanges.apply_auth()"),
+      lua("access", `Exchanges.admit("${schemeOf(transport)}", ${buffersBody})`),
       headerBuffers(transport, headerBytesMax),
       lua("header_filter", "Exchanges.respond()"),
+      schemeOf(transport) === "http" && "proxy_set_header Trivet-Relay $trivet_relay",
       this.#proxyDirectives(transport),
     ];
     const retryDirectives = retryCodes && [
@@ -61,6 +65,7 @@ export class Locations {
       `${moduleOf(transport)}_intercept_errors on`,
       "recursive_error_pages on",
       `error_page ${retryCodes.filter((code) => code !== 499).join(" ") || 599} = @${name}`,
+      resendPage,
     ];
     return [
       block(`location @${name}`, retryDirectives, common),
@@ -108,7 +113,7 @@ export class Locations {
 
   #urlOf(transport: Transport): string {
     const name = this.#upstreams.getOrInsert(JSON.stringify(transport), `transport-${this.#upstreams.size}`);
-    return `${transport.isHttp2 ? "grpc" : "http"}${transport.tls ? "s" : ""}://${name}`;
+    return `${schemeOf(transport)}://${name}`;
   }
 }
 
@@ -144,6 +149,10 @@ function subrequestLocation(
 export function headerBuffers({ isHttp2 }: Transport, bytes: number | undefined): Lines {
   if (bytes === undefined) return [];
   return isHttp2 ? [`grpc_buffer_size ${bytes}`] : [`proxy_buffer_size ${bytes}`, `proxy_buffers 4 ${bytes}`];
+}
+
+function schemeOf({ isHttp2, tls }: Transport): string {
+  return `${isHttp2 ? "grpc" : "http"}${tls ? "s" : ""}`;
 }
 
 function moduleOf({ isHttp2 }: Transport): string {

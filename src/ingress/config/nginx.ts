@@ -7,8 +7,8 @@ import { defaultHeaderLimits, requestBuffers } from "../plan/model.ts";
 import type { Frame, HeaderLimits, Port } from "../plan/model.ts";
 import { block, directives, lua, sessionCache } from "./directives.ts";
 import type { Lines } from "./directives.ts";
-import { headerBuffers, hopHeaders, Locations, upstream } from "./locations.ts";
-import { forwardingHeaders, reservedHeaders, spellingsOf } from "./reserved-headers.ts";
+import { headerBuffers, hopHeaders, Locations, resendPage, upstream } from "./locations.ts";
+import { forwardingHeaders, reservedHeaders } from "./reserved-headers.ts";
 import { needsPreread, socketOf, streamBlock } from "./streams.ts";
 
 export interface NginxHost {
@@ -65,6 +65,7 @@ export function renderNginxConfig(frame: Frame, host: NginxHost): string {
       upstream("plain", "Proxy.balance()", 3),
       locations.upstreams,
       block("server", `listen unix:${controlSocket}`, block("location /", controlHandler)),
+      relayServer,
       ports.map((port) => server(port, listen, locations.lines)),
     ),
     prereadPorts.length > 0 && streamBlock(prereadPorts, listen, host.prefaceScript),
@@ -73,13 +74,21 @@ export function renderNginxConfig(frame: Frame, host: NginxHost): string {
 
 const controlHandler = lua("content", `require("entries").announce() ngx.print("${configIdPlaceholder}")`);
 
+/** See `interim.lua`. Only nginx can reach the directory `run`. */
+const relayServer = block(
+  "server",
+  ["listen unix:run/relay.sock", "lua_socket_log_errors off", "lua_socket_buffer_size 64k"],
+  block("location /", lua("content", 'require("interim").relay()')),
+);
+
 function luaDirectives(program: NginxHost["program"], { requestBytes }: HeaderLimits): Lines {
   // Searching a header takes one step for each byte.
   const regexStepsMax = Math.ceil((100_000 * requestBytes) / defaultHeaderLimits.requestBytes);
   return [
     `lua_package_path "$prefix/scripts/?.lua;${program.scripts}/?.lua"`,
     `lua_package_cpath "${program.libraries}/?.so"`,
-    ["lua_shared_dict trivet 64k", "lua_shared_dict rates 4m", `lua_regex_match_limit ${regexStepsMax}`],
+    ["trivet 64k", "interim 64k", "rates 4m"].map((each) => `lua_shared_dict ${each}`),
+    `lua_regex_match_limit ${regexStepsMax}`,
     "lua_transform_underscores_in_response_headers off",
     lua(
       "init",
@@ -95,7 +104,9 @@ function luaDirectives(program: NginxHost["program"], { requestBytes }: HeaderLi
 }
 
 const clientSide = [
-  ["access_log off", "server_tokens off", "underscores_in_headers on"],
+  ["access_log off", "server_tokens off"],
+  // `headers.lua` checks the names instead.
+  ["underscores_in_headers on", "ignore_invalid_headers off"],
   [
     "client_max_body_size 0",
     "client_header_timeout 30s",
@@ -108,13 +119,23 @@ const clientSide = [
   [`ssl_certificate ${placeholderFile}`, `ssl_certificate_key ${placeholderFile}`],
 ];
 
+/** nginx would obey these response headers, with which a backend could reach internal locations. */
+const accelHeaders = ["Redirect", "Expires", "Limit-Rate", "Buffering", "Charset"].map(
+  (each) => `X-Accel-${each}`,
+);
+
 const backendSide = [
   ["proxy_http_version 1.1", "proxy_buffering off", "proxy_request_buffering off", "proxy_redirect off"],
   ["proxy_headers_hash_max_size 1024", "proxy_headers_hash_bucket_size 256"],
   ["proxy", "grpc"].map((module) =>
-    ["connect_timeout 3s", "read_timeout 1h", "send_timeout 1h", "ssl_protocols TLSv1.2 TLSv1.3"].map(
-      (each) => `${module}_${each}`,
-    ),
+    [
+      "connect_timeout 3s",
+      "read_timeout 1h",
+      "send_timeout 1h",
+      "ssl_protocols TLSv1.2 TLSv1.3",
+      `ignore_headers ${accelHeaders.join(" ")}`,
+      ...[...accelHeaders, "X-Pad"].map((name) => `pass_header ${name}`),
+    ].map((each) => `${module}_${each}`),
   ),
   // Block upgrades to h2c, after which a client could request any path from its backend.
   block("map $http_upgrade $trivet_upgrade", "default $http_upgrade", '"" ""', '~*h2 ""'),
@@ -126,9 +147,10 @@ function server(port: Port, listen: (port: number, options: string) => Lines, lo
   const options = isTls ? " ssl http2" : "";
   const unixListeners = isTls ? { https: options } : { h1: "", h2: " http2" };
   const sniPrefix = isTls ? `"sni ${number} "` : "nil";
+  const site = `"${shownAs}", "site ${number} ", ${sniPrefix}`;
   const forwarded = {
     Host: "$http_host",
-    ...Object.fromEntries(reservedHeaders.flatMap(spellingsOf).map((name) => [name, '""'])),
+    ...Object.fromEntries(reservedHeaders.map((name) => [name, '""'])),
     ...forwardingHeaders(isTls ? "https" : "http", shownAs),
   };
   return block(
@@ -142,7 +164,8 @@ function server(port: Port, listen: (port: number, options: string) => Lines, lo
     isTls && lua("ssl_certificate", `Proxy.certificate(${sniPrefix})`),
     block(
       "location /",
-      `set_by_lua_block $trivet_route { return Proxy.route("${shownAs}", "site ${number} ", ${sniPrefix}) }`,
+      `set_by_lua_block $trivet_route { return Proxy.route(${site}) }`,
+      lua("header_filter", "Proxy.respond()"),
       isTls && block("if ($http2)", lua("body_filter", "Proxy.end_early()")),
       block(
         "if ($trivet_route = slow)",
@@ -155,6 +178,13 @@ function server(port: Port, listen: (port: number, options: string) => Lines, lo
       // resent.
       "proxy_next_upstream_timeout 10s",
       "proxy_pass http://plain",
+    ),
+    resendPage,
+    block("location @resend", lua("content", `Proxy.resend(${site})`)),
+    block(
+      "location @failed",
+      lua("content", "Exchanges.send_failure()"),
+      lua("header_filter", "Exchanges.respond()"),
     ),
     locations,
   );

@@ -29,11 +29,3 @@ export const reservedHeaders: readonly string[] = [
   ...Object.keys(forwardingHeaders("", 0)),
   ...removedHeaders,
 ];
-
-/** Returns the name, and its variants with "_" instead of "-", which CGI and similar interfaces treat as equal. */
-export function spellingsOf(name: string): string[] {
-  const [first = "", rest] = name.split(/-(.*)/);
-  return rest === undefined
-    ? [name]
-    : spellingsOf(rest).flatMap((each) => [`${first}-${each}`, `${first}_${each}`]);
-}

@@ -16,6 +16,7 @@ export interface IngressOptions {
   /** If `path` is undefined, the cookie uses the route's path. */
   session: (Session & { path: string | undefined }) | undefined;
   headerBytesMax: number | undefined;
+  streamsBodies: boolean;
   transport: Transport | undefined;
   usesRegex: boolean;
   /** "withTls" redirects only if TLS is configured for the host. */
@@ -58,6 +59,7 @@ export function parseIngressOptions(annotations: Annotations, owner: string): In
     timeouts: timeoutsOf(annotations),
     session: sessionOf(annotations),
     headerBytesMax: headerBytesOf(annotations),
+    streamsBodies: streamsBodies(annotations),
     transport: protocol
       ? { isHttp2: /^grpc/i.test(protocol), ...(/s$/i.test(protocol) && { tls: {} }) }
       : undefined,
@@ -68,6 +70,11 @@ export function parseIngressOptions(annotations: Annotations, owner: string): In
     aliases: aliasesOf(annotations),
     canary: canaryOf(annotations),
   };
+}
+
+/** HTTPRoutes take this annotation too, because Gateway API has no such field. */
+export function streamsBodies(annotations: Annotations): boolean {
+  return annotations.text("proxy-request-buffering", /^(on|off)$/, "on or off") === "off";
 }
 
 function aliasesOf(annotations: Annotations): string[] {

@@ -95,7 +95,7 @@ function translate(query: PathQuery, claim: PathClaim): Translation {
 /** A canary inherits the annotations of its main Ingress, and receives no requests while it has no endpoints. */
 function choicesOf(query: PathQuery, claim: PathClaim, warnings: Warning[]): Choice[] {
   const { options } = claim.ingress;
-  const { timeouts, headerBytesMax } = options;
+  const { timeouts, headerBytesMax, streamsBodies } = options;
   const { early, late } = filtersOf(claim);
   const session = sessionOf(claim);
   const resolveBackend = (pathClaim: PathClaim): Backend | undefined => {
@@ -113,6 +113,7 @@ function choicesOf(query: PathQuery, claim: PathClaim, warnings: Warning[]): Cho
     rule: {
       ...(timeouts && { timeouts }),
       ...(session && { session }),
+      ...(streamsBodies && { streamsBodies }),
       targets: targets.filter(({ weight }) => weight > 0),
     },
   });

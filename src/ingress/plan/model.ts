@@ -150,6 +150,8 @@ export interface Rule {
   timeouts?: Timeouts;
   retry?: { attempts: number; backoffMs: number };
   session?: Session;
+  /** A request body without a length is not buffered to give it one. */
+  streamsBodies?: true;
 }
 
 export interface Timeouts {
@@ -206,7 +208,7 @@ export interface HeaderChanges {
   set?: { name: string; value: string }[];
   add?: { name: string; value: string }[];
   remove?: string[];
-  /** Also removes variants with "_" instead of "-", which CGI treats as the same header. */
+  /** Also removes the names with other punctuation, which CGI treats as the same header. */
   removesAllSpellings?: true;
 }
 

@@ -5,9 +5,11 @@
  */
 import { equalJson } from "#lib/base/json.ts";
 import { parseGoDurationMs } from "#lib/base/duration.ts";
+import { Annotations } from "./annotations.ts";
 import { sumOf } from "./budgets.ts";
 import { translateFilter, hasUnknownFilter } from "./filters.ts";
 import type { Reference, Route, RouteFilter, RouteRule, SessionPersistence } from "./gateway-api.ts";
+import { streamsBodies } from "./ingress-options.ts";
 import { matchesOf } from "./matches.ts";
 import type { Candidate, Filter, Rule, Session, Stream, Target } from "./model.ts";
 import { withGuardedPrefix } from "./patterns.ts";
@@ -60,6 +62,7 @@ export function compileRoute(
 
 function compileHttpRules(route: Route, resolver: BackendResolver, digest: View["digest"]) {
   const compiled: Pick<CompiledRoute, "candidates" | "dropped" | "dropsAccessControl"> = { candidates: [] };
+  const isStreaming = streamsBodies(new Annotations(route));
   for (const [index, spec] of (route.spec.rules ?? []).entries()) {
     const matches = matchesOf(spec, route.kind === "GRPCRoute");
     const isRestricted = hasUnknownFilter(spec);
@@ -70,6 +73,7 @@ function compileHttpRules(route: Route, resolver: BackendResolver, digest: View[
     }
     const sessionName = (): string => `session-${digest(`${route.kind} ${keyOf(route)} ${index}`)}`;
     const rule = ruleOf(spec, resolver.targetsOf(spec), sessionName);
+    if (isStreaming) rule.streamsBodies = true;
     for (const match of matches)
       compiled.candidates.push({
         ...match,

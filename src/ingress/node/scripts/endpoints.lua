@@ -10,7 +10,7 @@ local function is_usable(endpoint)
   return not (endpoint.cooldownUntil and endpoint.cooldownUntil > ngx.now())
 end
 
-local function host_of(endpoint)
+function endpoints.host_of(endpoint)
   endpoint.host = endpoint.host or (endpoint.ip:find(":", 1, true) and "[" .. endpoint.ip .. "]" or endpoint.ip)
   return endpoint.host
 end
@@ -46,10 +46,14 @@ function endpoints.with_id(targets, id)
   end
 end
 
+function endpoints.mark_failed(endpoint)
+  endpoint.cooldownUntil = ngx.now() + cooldown_seconds
+end
+
 local function mark_last_failed(all)
   local last = (ngx.var.upstream_addr or ""):match("(%S+):%d+$")
   for _, endpoint in ipairs(all) do
-    if host_of(endpoint) == last then endpoint.cooldownUntil = ngx.now() + cooldown_seconds end
+    if endpoints.host_of(endpoint) == last then endpoints.mark_failed(endpoint) end
   end
 end
 
@@ -64,14 +68,18 @@ local function next_endpoint(all)
   return all[all.cursor]
 end
 
+function endpoints.select(all, preferred)
+  return preferred and is_usable(preferred) and preferred or next_endpoint(all)
+end
+
 -- Selects and returns the endpoint for one attempt. Runs in nginx's balancer phase.
 function endpoints.connect(all, has_failed, preferred)
   if has_failed then
     mark_last_failed(all)
     preferred = nil
   end
-  local endpoint = preferred and is_usable(preferred) and preferred or next_endpoint(all)
-  assert(balancer.set_current_peer(host_of(endpoint), endpoint.port))
+  local endpoint = endpoints.select(all, preferred)
+  assert(balancer.set_current_peer(endpoints.host_of(endpoint), endpoint.port))
   return endpoint
 end
 

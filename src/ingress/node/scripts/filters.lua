@@ -18,15 +18,20 @@ local function canonical_path(exchange)
   return exchange.path
 end
 
--- Returns a canonical path, or nil. A capture can introduce path traversal: "/files(.*)" captures "../secret" from
+-- Makes the backend receive the very path by which a filter decides.
+local function judged_path(exchange)
+  exchange.isPathJudged = true
+  return canonical_path(exchange)
+end
+
+-- Returns the new path, or nil. A capture can introduce path traversal: "/files(.*)" captures "../secret" from
 -- "/files../secret".
 local function rewrite_path(change, exchange)
-  local path = canonical_path(exchange)
-  if not path then return nil end
-  local new = "/" .. (change.full and paths.encoded(change.full)
-    or change.prefix and paths.encoded(change.prefix) .. paths.slice(path, #exchange.candidate.path.value + 1)
-    or templates.path(change.template, exchange))
-  return not paths.has_traversal(new) and paths.canonical(new) or nil
+  if not canonical_path(exchange) then return nil end
+  local new = change.prefix and paths.join(paths.encoded(change.prefix), paths.rest(exchange))
+    or "/" .. (change.full and paths.encoded(change.full) or templates.path(change.template, exchange))
+  if paths.has_traversal(new) then return nil end
+  return change.prefix and new or paths.canonical(new)
 end
 
 local function change_headers(changes, get, set)
@@ -35,7 +40,8 @@ local function change_headers(changes, get, set)
     local old = get(each.name)
     local values = type(old) == "table" and old or { old }
     values[#values + 1] = each.value
-    set(each.name, each.name:lower() == "set-cookie" and values or table.concat(values, ","))
+    local name = each.name:lower()
+    set(each.name, name == "set-cookie" and values or table.concat(values, name == "cookie" and "; " or ","))
   end
   for _, name in ipairs(changes.remove or {}) do set(name, nil) end
 end
@@ -91,7 +97,7 @@ end
 function filters.when(filter, exchange)
   local name, value = filter.variable, nil
   local is_path = name == "uri"
-  if (is_path or name == "request_uri") and not canonical_path(exchange) then return 400 end
+  if (is_path or name == "request_uri") and not judged_path(exchange) then return 400 end
   if name == "remote_addr" and not exchange.client.hex then return 403 end
   for _, each in ipairs(values_of(filter, exchange)) do
     if expressions.matches(is_path and paths.decoded(each) or each, filter.regex, "") ~= filter.isNegated then
@@ -129,7 +135,7 @@ function filters.redirect(filter, exchange)
   if filter.path then
     local path = rewrite_path(filter.path, exchange)
     if not path then return 400 end
-    uri = path .. var.is_args .. (var.args or "")
+    uri = path .. paths.raw_query()
   end
   ngx.header.location = scheme .. "://" .. authority .. uri
   return filter.status
@@ -143,6 +149,7 @@ function filters.rewrite(filter, exchange)
   if not filter.query then return end
   local new, old = templates.query(filter.query.template, exchange), filter.query.keepsOld and var.args or ""
   req.set_uri_args(new .. (new ~= "" and old ~= "" and "&" or "") .. old)
+  exchange.rewrittenQuery = var.is_args .. (var.args or "")
 end
 
 function filters.mirror(filter, exchange)
@@ -199,7 +206,7 @@ function filters.authRequestHeaders(filter, exchange)
   exchange.authTemplates = filter.templates
 end
 
--- A subrequest shares the headers of its request, so they are changed there until `exchanges.apply_auth`.
+-- A subrequest shares the headers of its request, so they are changed there until `exchanges.admit`.
 local function set_auth_headers(filter, exchange)
   local uri, method = paths.request_uri(exchange), var.request_method
   local values = {
@@ -227,7 +234,7 @@ end
 
 function filters.externalAuth(filter, exchange)
   -- The authentication service may decide by the path.
-  if not canonical_path(exchange) then return 400 end
+  if not judged_path(exchange) then return 400 end
   exchange.externalAuth = filter
   local checks_password = exchange.basicAuth and not exchange.skipsBasicAuth
   exchange.skipsExternalAuth = clients.is_within(exchange.client, filter.exempt) or filter.isAlternative and checks_password

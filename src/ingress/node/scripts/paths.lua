@@ -19,6 +19,10 @@ local function unescaped(path)
   return has(path, "%") and ngx.unescape_uri((path:gsub("%+", "%%2B"))) or path
 end
 
+local function with_unsafe_bytes_encoded(path)
+  return (path:gsub("[^!-Z%[%]^-~]", percent))
+end
+
 local function without_dot_segments(path)
   if not (has(path, "//") or has(path, "/.")) then return path end
   local kept, last = {}, nil
@@ -46,7 +50,7 @@ end
 -- Returns nil if the path has a fragment, or a ".." that only some backends resolve.
 function paths.canonical(raw)
   if has(raw, "#") then return nil end
-  local path = raw:gsub("%%(%x%x)", normalized_escape):gsub("[^!-Z%[%]^-~]", percent)
+  local path = with_unsafe_bytes_encoded(raw:gsub("%%(%x%x)", normalized_escape))
   path = without_dot_segments(path:byte(1) == 47 and path or "/" .. path)
   return not paths.has_traversal(path) and path or nil
 end
@@ -70,6 +74,25 @@ function paths.slice(path, from, to)
     return index
   end
   return path:sub(offset_of(from), to and offset_of(to + 1) - 1)
+end
+
+-- Returns the part of the request's path that follows its route's prefix. The client's spelling of that part cannot lead
+-- to another route, so it is kept, unless it has dot segments or a filter has decided by the canonical path.
+function paths.rest(exchange)
+  local prefix, rest = exchange.candidate.path.value, paths.raw()
+  if exchange.isPathJudged or (unescaped(rest) .. "/"):find("/%.%.?/") then return paths.slice(exchange.path, #prefix + 1) end
+  for _ in prefix:gmatch("[^/]+") do rest = rest:gsub("^/+[^/]+", "") end
+  return with_unsafe_bytes_encoded(rest)
+end
+
+-- Prepends a prefix to the result of `paths.rest`. URL parsers take what follows a leading "//" for a host.
+function paths.join(prefix, rest)
+  return (("/" .. prefix .. rest):gsub("^/+", "/"))
+end
+
+-- Returns the query as the client has sent it, with its "?", or "".
+function paths.raw_query()
+  return var.request_uri:sub(#paths.raw() + 1)
 end
 
 local function without_last_parameters(path)
@@ -114,7 +137,7 @@ end
 -- Returns the path and query of a request, before any rewrite. The path is canonical if the request's handling has
 -- depended on it.
 function paths.request_uri(exchange)
-  return exchange.path and exchange.path .. var.request_uri:sub(#paths.raw() + 1) or var.request_uri
+  return exchange.path and exchange.path .. paths.raw_query() or var.request_uri
 end
 
 return paths

@@ -1,13 +1,16 @@
--- Contains the entry points that nginx calls for every request and TLS handshake. The fast path takes two short calls,
--- which start no coroutine and allocate no table: `route` stores the backend's key in a variable, and `balance` selects
--- one of its endpoints.
+-- Contains the entry points that nginx calls for every request and TLS handshake. The fast path takes three short
+-- calls, which start no coroutine and allocate no table: `route` stores the backend's key in a variable, `balance`
+-- selects one of its endpoints, and `respond` checks the status.
 local balancer = require("ngx.balancer")
 local ssl = require("ngx.ssl")
+local bodies = require("bodies")
 local clients = require("clients")
 local endpoints = require("endpoints")
 local entries = require("entries")
 local exchanges = require("exchange")
+local headers = require("headers")
 local hosts = require("hosts")
+local interim = require("interim")
 local match = require("match")
 local paths = require("paths")
 local var = ngx.var
@@ -38,8 +41,9 @@ function proxy.route(port, site_prefix, sni_prefix)
   local rule = candidate.rule
   local target = endpoints.weighted(rule.targets)
   local is_fast_path = header and (not path or path == paths.raw())
-    and not (target.filters or rule.timeouts or rule.retry or rule.session)
-  if is_fast_path and not forwarded and endpoints.of(target.backend) then return target.backend end
+    and not (target.filters or rule.timeouts or rule.retry or rule.session or forwarded) and endpoints.of(target.backend)
+    and headers.have_plain_names() and not bodies.lacks_length() and not interim.is_sent_by(target.backend)
+  if is_fast_path then return target.backend end
   local client = forwarded or clients.direct(port)
   pending = { client = client, hostname = host.name, path = path, candidate = candidate, target = target }
   return "slow"
@@ -53,6 +57,17 @@ function proxy.balance()
   local all = endpoints.of(var.trivet_route)
   if not all then return ngx.exit(ngx.ERROR) end
   endpoints.connect(all, balancer.get_last_failure())
+end
+
+function proxy.respond()
+  if interim.is_status(ngx.status) then return exchanges.handle_interim_response() end
+end
+
+-- Sends a request again, through the relay. The arguments are those of `route`.
+function proxy.resend(...)
+  if exchanges.resend() ~= false then return end
+  if proxy.route(...) ~= "slow" then return ngx.exit(502) end
+  return proxy.slow_path()
 end
 
 -- Marks the last body chunk as the end of the response. Otherwise nginx sends each chunk as it arrives and ends the
