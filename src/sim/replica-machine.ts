@@ -248,11 +248,12 @@ export class ReplicaMachine {
    */
   recover(recovery: Recovery, onApplied: ReplicaMachineEvents["onApplied"]): Store {
     const hooks = this.#processHooks();
-    const log = recoverLog(this.disk.mount(hooks), this.#logger());
+    const disk = this.disk.mount(hooks);
+    const log = recoverLog(disk, this.#logger());
     const store = this.state
       .mount({ ...hooks, onApplied: (...applied) => onApplied(this, ...applied) })
       .open();
-    applyWholeLog(store, log);
+    applyWholeLog(store, log, disk);
     store.flush();
     const cluster = JSON.parse(store.getMeta("cluster") ?? "null") as ClusterState;
     const state = this.state.rewrite((database) =>

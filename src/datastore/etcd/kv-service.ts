@@ -1,8 +1,12 @@
 /** Implements etcd's KV service on a `Backend` (Trivet's key-value storage interface). */
 import type { Backend, Operation, OperationResult } from "#lib/backend/backend.ts";
+import { validateTransaction } from "#lib/backend/transaction.ts";
 import { StatusError } from "#lib/base/errors.ts";
+import { WireReader } from "#lib/protobuf/reader.ts";
+import { checkLoad, checkTransactionLoad } from "./load-limit.ts";
+import { respondToRange } from "./range-response.ts";
 import type { ResponseHeader } from "./responses.ts";
-import { writeDelete, writeHeader, writePut, writeRange, writeTransaction } from "./responses.ts";
+import { writeDelete, writeHeader, writePut, writeTransaction } from "./responses.ts";
 import { putBytesOf, readDelete, readPut, readRange, readTransaction } from "./requests.ts";
 import type { Service } from "./rpc.ts";
 import { readIntegers, unary } from "./rpc.ts";
@@ -17,12 +21,7 @@ export function kvService(backend: Backend, status: StatusCache): Service {
     return [await status.header(revision), results[0] as OperationResult];
   };
   return {
-    Range: unary(async (reader) => {
-      const range = readRange(reader);
-      const rangeResult = await backend.range(range.request);
-      const header = await status.header(rangeResult.revision);
-      return (out) => writeRange(out, header, range, rangeResult);
-    }),
+    Range: { unary: async (request) => respondToRange(backend, status, readRange(new WireReader(request))) },
     Put: unary(async (reader) => {
       const put = readPut(reader);
       checkSize(putBytesOf(put));
@@ -30,12 +29,16 @@ export function kvService(backend: Backend, status: StatusCache): Service {
       return (out) => writePut(out, header, result);
     }),
     DeleteRange: unary(async (reader) => {
-      const [header, result] = await runOperation(readDelete(reader));
+      const deletion = readDelete(reader);
+      await checkLoad(backend, [deletion]);
+      const [header, result] = await runOperation(deletion);
       return (out) => writeDelete(out, header, result);
     }),
     Txn: unary(async (reader) => {
       const parsed = readTransaction(reader);
       checkSize(parsed.putBytes);
+      validateTransaction(parsed.transaction);
+      await checkTransactionLoad(backend, parsed.transaction);
       const result = await backend.transact(parsed.transaction);
       const header = await status.header(result.revision);
       return (out) => writeTransaction(out, header, parsed, result);

@@ -108,7 +108,13 @@ async function hashKeys(
   let hashRevision = requestedRevision;
   let hash = 0;
   for (;;) {
-    const page = await backend.range({ key, end: "\0", limit: keysPerPage, revision: hashRevision });
+    const page = await backend.range({
+      key,
+      end: "\0",
+      limit: keysPerPage,
+      paged: true,
+      revision: hashRevision,
+    });
     if (hashRevision === 0) hashRevision = page.revision;
     for (const kv of page.kvs) hash = addToHash(hash, kv);
     const last = page.kvs.at(-1);

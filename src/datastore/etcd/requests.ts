@@ -101,7 +101,7 @@ export function readPut(reader: WireReader): Put {
   return put;
 }
 
-export function readDelete(reader: WireReader): Operation {
+export function readDelete(reader: WireReader): Operation & { type: "delete" } {
   let key = "";
   let end = "";
   let previous = false;

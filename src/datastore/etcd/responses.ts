@@ -33,8 +33,16 @@ export function writeRange(
 ): void {
   const { kvs, more } = sortAndFilter === undefined ? range : applySortAndFilter(sortAndFilter, range.kvs);
   writeHeader(out, header);
+  writeRangeKeys(out, kvs, keysOnly);
+  writeRangeEnd(out, more, range.count);
+}
+
+export function writeRangeKeys(out: Proto3Writer, kvs: readonly KeyValue[], keysOnly: boolean): void {
   for (const kv of kvs) writeKeyValue(out, 2, kv, keysOnly);
-  out.flag(3, more).number(4, range.count);
+}
+
+export function writeRangeEnd(out: Proto3Writer, more: boolean, count: number): void {
+  out.flag(3, more).number(4, count);
 }
 
 export function writePut(out: Proto3Writer, header: ResponseHeader, result: OperationResult): void {

@@ -2,7 +2,8 @@
  * Implements etcd's Watch service on a `Backend` (Trivet's key-value storage interface). Each gRPC stream carries many
  * watches, which are identified by ID.
  */
-import type { Backend, Watch, WatchEvent } from "#lib/backend/backend.ts";
+import type { Backend, WatchEvent } from "#lib/backend/backend.ts";
+import { ServedWatch } from "#lib/backend/served-watch.ts";
 import { hasReason, StatusError } from "#lib/base/errors.ts";
 import type { ResponseHeader } from "./responses.ts";
 import { writeHeader } from "./responses.ts";
@@ -18,7 +19,7 @@ import type { WatchCreateRequest } from "./watch-requests.ts";
 import { readWatchRequest } from "./watch-requests.ts";
 
 interface Watcher {
-  watch: Watch;
+  watch: ServedWatch;
   /** All events up to this revision have been sent. */
   syncedRevision: number;
   progressNotify: boolean;
@@ -38,7 +39,9 @@ interface WatchResponse {
   events?: Uint8Array;
 }
 
-/** The stream fails if a client leaves more than this unread. The client then resumes from its last revision. */
+/** The watches of a stream pause while this much is unread, and then resume from the history. */
+const windowBytes = 4 << 20;
+/** The stream fails if a client keeps sending requests, and leaves more than this unread. */
 const maxUnsentBytes = 64 << 20;
 /** The watch ID of a response that applies to no watch or to all watches. */
 const noWatch = "-1";
@@ -68,6 +71,9 @@ class ServerWatchStream implements MessageHandler {
   #ended = false;
   /** Keeps responses in order, although each one first awaits its header. */
   #sendQueue: Promise<void> = Promise.resolve();
+  /** The size of the events in `#sendQueue`. */
+  #queuedBytes = 0;
+  #isWaitingToResume = false;
 
   constructor(
     backend: Backend,
@@ -113,21 +119,35 @@ class ServerWatchStream implements MessageHandler {
     const id = options.id === "0" ? this.#freeId() : options.id;
     const from = options.startRevision > 0 ? options.startRevision : revision + 1;
     this.#send(revision, { id, created: true });
+    const request = { key, ...(end === undefined ? {} : { end }), fromRevision: from };
     const watcher: Watcher = {
-      watch: { cancel: () => undefined },
+      watch: new ServedWatch(this.#backend, request, {
+        isFull: (events) => events.length > 0 && this.#mustPause(),
+        onEvents: (events, syncedRevision) =>
+          this.#onEvents(id, watcher, options.format, events, syncedRevision),
+        onEnd: (error) => this.#onEnd(id, watcher, error),
+      }),
       syncedRevision: from - 1,
       progressNotify: options.progressNotify,
       idle: true,
     };
     this.#watches.set(id, watcher);
-    watcher.watch = this.#backend.watch(
-      { key, ...(end === undefined ? {} : { end }), fromRevision: from },
-      {
-        onEvents: (events, syncedRevision) =>
-          this.#onEvents(id, watcher, options.format, events, syncedRevision),
-        onEnd: (error) => this.#onEnd(id, watcher, error),
-      },
-    );
+    watcher.watch.resume();
+  }
+
+  /** If this returns true, the watches resume once the client has read everything. */
+  #mustPause(): boolean {
+    if (this.#queuedBytes + this.#call.unsentBytes() < windowBytes) return false;
+    if (!this.#isWaitingToResume) void this.#resumeWhenSent();
+    return true;
+  }
+
+  async #resumeWhenSent(): Promise<void> {
+    this.#isWaitingToResume = true;
+    await this.#sendQueue;
+    await this.#call.sent();
+    this.#isWaitingToResume = false;
+    for (const { watch } of this.#watches.values()) watch.resume();
   }
 
   #validate(id: string, key: string, end: string | undefined): string | undefined {
@@ -215,9 +235,12 @@ class ServerWatchStream implements MessageHandler {
       this.#fail(new StatusError("ServiceUnavailable", "trivet: the client reads watch events too slowly"));
       return;
     }
+    const eventBytes = response.events?.length ?? 0;
+    this.#queuedBytes += eventBytes;
     this.#sendQueue = this.#sendQueue
       .then(async () => {
         const header = await this.#status.header(revision);
+        this.#queuedBytes -= eventBytes;
         this.#call.send(encodeMessage(watchResponseWriter(header, response)));
       })
       .catch((error: unknown) => this.#fail(error));

@@ -5,6 +5,7 @@
 
 import { assert } from "#lib/base/assert.ts";
 import type { Clock } from "#lib/base/ports.ts";
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import type { ConfChange, ConfState, Entry } from "#datastore/raft/types.ts";
 import type { Applied } from "#datastore/store/store.ts";
 import { isOutOfSpace } from "#datastore/store/tables.ts";
@@ -12,9 +13,12 @@ import type { ProposalRecord } from "./proposals.ts";
 import { proposalOf } from "./proposals.ts";
 import type { ReplicaState } from "./replica-state.ts";
 
-export interface ApplyOutcome {
+interface DecodedEntry {
   entry: Entry;
   record: ProposalRecord | undefined;
+}
+
+export interface ApplyOutcome extends DecodedEntry {
   applied: Applied;
 }
 
@@ -29,18 +33,20 @@ export interface ApplierEvents {
   onDone(): void;
   /** Called when a write to the store fails because the disk is full. */
   onFull(): void;
-  /** Called some time after `onFull`, or after a flush that `run` waits for. The owner should call `run` again. */
+  /** Called when `run` can continue after it has stopped early. The owner should call `run` again. */
   onRetry(): void;
 }
 
 const retryMs = 1000;
+/** A batch ends once it has loaded this much. Its outcomes hold the previous values, and a deletion is a tiny entry. */
+const maxLoadedBytes = 4 << 20;
 
 export class Applier {
   readonly #state: ReplicaState;
   readonly #clock: Clock;
   readonly #events: ApplierEvents;
   /** The committed entries that Raft waits for. They are kept until all of them are applied. */
-  #pending: Entry[] | undefined;
+  #pending: DecodedEntry[] | undefined;
   /**
    * The last membership change passed to Raft. Invariant: Raft applies each change exactly once, even if a full disk
    * rolls back its batch and the entry is retried.
@@ -69,7 +75,7 @@ export class Applier {
   /** Accepts committed entries for `run` to apply. Until `onDone`, Raft hands out no more and accepts no snapshot. */
   push(entries: Entry[]): void {
     assert(this.#pending === undefined, "the previous entries must be applied first");
-    this.#pending = entries;
+    this.#pending = entries.map((entry) => ({ entry, record: proposalOf(entry) }));
   }
 
   close(): void {
@@ -86,38 +92,42 @@ export class Applier {
   }
 
   /** Applies entries, with each membership change in its own batch. Returns false if the caller must retry later. */
-  #applyEntries(entries: Entry[]): boolean {
+  #applyEntries(entries: DecodedEntry[]): boolean {
     let start = 0;
     for (let at = 0; at < entries.length; at++) {
       const isLast = at === entries.length - 1;
-      if (!isLast && entries[at]?.type !== "confChange" && entries[at + 1]?.type !== "confChange") continue;
+      if (!isLast && entries[at]?.entry.type !== "confChange" && entries[at + 1]?.entry.type !== "confChange")
+        continue;
       const batch = entries.slice(start, at + 1);
       start = at + 1;
-      // On a retry, skip the entries that were applied before the disk filled up.
-      const unapplied = batch.filter((entry) => entry.index > this.#state.store.position.index);
+      // On a retry, skip the entries that are already applied.
+      const unapplied = batch.filter(({ entry }) => entry.index > this.#state.store.position.index);
       if (unapplied.length > 0 && (this.#state.writesPaused || !this.#applyBatch(unapplied))) return false;
     }
     return true;
   }
 
-  #applyBatch(entries: Entry[]): boolean {
+  #applyBatch(entries: DecodedEntry[]): boolean {
     const { store } = this.#state;
     if (this.#flushingStore === store) return false;
-    const proposals = entries.map((entry) => ({ entry, record: proposalOf(entry) }));
-    const membershipChanged = proposals.some(
+    const membershipChanged = entries.some(
       ({ entry, record }) => entry.type === "confChange" || record?.command.type === "note",
     );
     // Commit a store's first batch immediately: the applied index on disk is what reveals a lost log at the next start.
     // Commit membership changes too, so that the data directory of a killed replica lists the current members.
-    const mustCommit = this.#lastStore !== store || membershipChanged;
+    const mustCommit = this.#lastStore !== store || membershipChanged || store.commitOverdue;
     if (mustCommit && this.#waitForValueFiles()) return false;
     const outcomes: ApplyOutcome[] = [];
+    const { loadedBytes } = store;
+    let entryBytes = 0;
     try {
       store.batch(() => {
-        for (const { entry, record } of proposals) {
+        for (const { entry, record } of entries) {
           const applied = store.apply(entry.index, entry.term, record?.command);
           if (entry.type === "confChange") this.#applyConfChange(entry);
           outcomes.push({ entry, record, applied });
+          entryBytes += entry.data.length;
+          if (store.loadedBytes - loadedBytes >= maxLoadedBytes) break;
         }
       });
     } catch (error) {
@@ -125,13 +135,18 @@ export class Applier {
       this.#onFull();
       return false;
     }
+    collectAfterLargeValue(entryBytes + store.loadedBytes - loadedBytes);
     this.#events.onApplied(outcomes);
     if (membershipChanged) this.#events.onMembershipChange();
     if (mustCommit) this.#commit();
     else if (store.commitDue) this.#commitOnceReady();
     this.#lastStore = store;
     this.#state.checkpoint("if due");
-    return true;
+    if (outcomes.length === entries.length) return true;
+    this.#clock.setTimer(0, () => {
+      if (!this.#stopped) this.#events.onRetry();
+    });
+    return false;
   }
 
   /** Returns false if the next batch can be committed without blocking. Otherwise, calls `onRetry` when it can. */

@@ -4,6 +4,7 @@
  */
 
 import type { Raft } from "#datastore/raft/raft.ts";
+import type { NodeId } from "#datastore/raft/types.ts";
 import { asCorruption } from "#datastore/store/corruption.ts";
 import { isOutOfSpace } from "#datastore/store/tables.ts";
 import type { ReplicaLog } from "./log/log.ts";
@@ -24,6 +25,10 @@ const intervalTicks = 20;
 const corruptionDelayTicks = 72_000;
 const rowsPerStep = 500;
 const maxKeptEntries = 40_000;
+/** Limits the log that waits for a member, because each entry takes about 100 bytes of memory. */
+const maxHeldEntries = 250_000;
+/** A member that stores no entry for this long is not catching up. */
+const stalledTicks = 200;
 
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
@@ -33,6 +38,8 @@ export class Housekeeping {
   #compactingLog = false;
   /** The log must be discarded up to this index, even if a lagging member still needs it. Never decreases. */
   #discardIndex = 0;
+  /** On the leader: how far each member had replicated at the last compaction attempt, and since when. */
+  #matches = new Map<NodeId, { match: number; sinceTick: number }>();
 
   constructor(options: HousekeepingOptions) {
     this.#options = options;
@@ -98,14 +105,28 @@ export class Housekeeping {
     }
   }
 
-  /** Returns the last index to discard. Retains half of `keptLogBytes`, or more while an active member needs it. */
+  /**
+   * Returns the last index to discard. Retains half of `keptLogBytes`, or more while an active member needs it. A member
+   * that is catching up may hold as much log as a snapshot would cost. Otherwise the entries that follow a large
+   * snapshot would be gone before it has arrived, and the member would need one snapshot after another.
+   */
   #compactionTarget(): number {
-    const { node, log, keptLogBytes } = this.#options;
+    const { node, log, state, sender, keptLogBytes } = this.#options;
+    const count = log.lastIndex - log.firstIndex + 1;
     const keptFraction = log.entriesBytes === 0 ? 0.5 : Math.min(0.5, keptLogBytes / 2 / log.entriesBytes);
-    let last = log.lastIndex - Math.ceil((log.lastIndex - log.firstIndex + 1) * keptFraction);
-    if (log.entriesBytes > keptLogBytes * 4) return last;
-    for (const progress of node.status().progress.values()) {
-      if (progress.isResponsive && progress.state === "streaming") last = Math.min(last, progress.match);
+    let last = log.lastIndex - Math.ceil(count * keptFraction);
+    const isLong = log.entriesBytes > keptLogBytes * 4;
+    if (count > maxHeldEntries || (isLong && log.entriesBytes > state.store.databaseBytes)) return last;
+    const earlier = this.#matches;
+    this.#matches = new Map();
+    for (const [id, { match, state: progress, isResponsive }] of node.status().progress) {
+      const known = earlier.get(id);
+      const sinceTick = known?.match === match ? known.sinceTick : this.#ticks;
+      this.#matches.set(id, { match, sinceTick });
+      const isAdvancing = this.#ticks - sinceTick < stalledTicks;
+      const isActive =
+        progress === "streaming" ? isResponsive && (!isLong || isAdvancing) : sender.isServing(id);
+      if (isActive) last = Math.min(last, match);
     }
     return last;
   }

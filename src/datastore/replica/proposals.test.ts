@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ProposalRoute } from "./proposals.ts";
-import { encodeProposal, ProposalDeduplicator, Proposals } from "./proposals.ts";
+import { decodeProposal, encodeProposal, ProposalDeduplicator, Proposals } from "./proposals.ts";
 
 const proposal = (sequence: number) =>
   encodeProposal({ incarnation: 7, sequence, command: { type: "note", timeMs: 0, name: "a", value: "b" } });
@@ -48,4 +48,26 @@ test("a proposal that is bound to a leader's term is not retried in another term
   await assert.rejects(proposals.propose(note, 1000, 4), /no leader/);
   proposals.close();
   await assert.rejects(unbound, /timed out/);
+});
+
+test("a follower forwards a window of large proposals at a time, and gives them time to arrive", async () => {
+  const note = { type: "note", timeMs: 0, name: "a", value: "b".repeat(1 << 20) } as const;
+  const forwarded: number[] = [];
+  const route: ProposalRoute = {
+    leadership: () => ({ leader: 2, term: 1, self: false }),
+    proposeHere: () => assert.fail("only the leader proposes"),
+    forward: (_leader, _term, _floor, data) => forwarded.push(decodeProposal(data).sequence) > 0,
+  };
+  let nowMs = 0;
+  const clock = { nowMs: () => 0, monotonicMs: () => nowMs, setTimer: () => ({ cancel: () => undefined }) };
+  const proposals = new Proposals(clock, route, 7);
+  const outcomes = Promise.allSettled(Array.from({ length: 8 }, () => proposals.propose(note, 10_000)));
+  nowMs = 1000;
+  proposals.tick(0);
+  assert.deepEqual(forwarded, [1, 2, 3, 4]);
+  proposals.onApplied(1, { incarnation: 7, sequence: 1, command: note }, { revision: 0, events: [] });
+  proposals.tick(0);
+  assert.deepEqual(forwarded, [1, 2, 3, 4, 5]);
+  proposals.close();
+  await outcomes;
 });

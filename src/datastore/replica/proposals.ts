@@ -119,6 +119,8 @@ interface Pending {
 const resendIntervalMs = 500;
 const leaderlessTimeoutMs = 4000;
 const maxPendingBytes = 64 << 20;
+/** Forwarded proposals share a connection with heartbeats, so further ones wait for a later tick. */
+const forwardWindowBytes = 4 << 20;
 /** The same limit as etcd's, so that the data can always be migrated to etcd. */
 const maxEntryBytes = 1.5 * (1 << 20);
 
@@ -130,6 +132,8 @@ export class Proposals {
   readonly #pending = new PendingMap<Pending>();
   /** The total size of the data in `#pending`, until `close`. */
   #pendingBytes = 0;
+  /** The part of `#pendingBytes` whose `forwards` is not 0. */
+  #forwardedBytes = 0;
   /** The last sequence number assigned. Numbers are never reused within an incarnation. */
   #sequence = 0;
   /** The highest term among the entries applied since the start. */
@@ -208,20 +212,20 @@ export class Proposals {
     // A late rejection from an earlier leader does not tell whether the current leader accepted the proposal.
     if (pending?.term !== term) return;
     // If the proposal was sent twice, the other copy may have been accepted. Only a later term can settle that.
-    if (pending.forwards !== 1) return;
-    pending.term = 0;
-    pending.forwards = 0;
+    if (pending.forwards === 1) this.#markUnsent(pending);
   }
 
   /** Enforces deadlines and resends proposals. Must be called periodically, with the time that a commit takes. */
   tick(commitMs: number): void {
     const now = this.#clock.monotonicMs();
     if (this.#route.leadership().leader !== 0) this.#leaderDeadlineMs = now + leaderlessTimeoutMs + commitMs;
+    // Large proposals may still be on their way over a slow link, which a repetition would congest.
+    const resendMs = resendIntervalMs * (1 + (this.#forwardedBytes >> 20));
     for (const [, pending] of this.#pending.entries()) {
       if (now >= pending.deadlineMs || this.#isLeaderless(now)) {
         this.#remove(pending);
         pending.reject(pending.term === 0 ? noLeaderError() : timeoutError());
-      } else if (pending.term === 0 || (pending.forwards > 0 && now - pending.sentMs >= resendIntervalMs)) {
+      } else if (pending.term === 0 || (pending.forwards > 0 && now - pending.sentMs >= resendMs)) {
         this.#send(pending, now);
       }
     }
@@ -253,10 +257,11 @@ export class Proposals {
       if (pending.term === 0 && this.#route.proposeHere(pending.data)) pending.term = term;
       return;
     }
+    if (pending.forwards === 0 && this.#forwardedBytes >= forwardWindowBytes) return;
     const floor = this.#pending.first ?? pending.sequence;
     if (this.#route.forward(leader, term, floor, pending.data)) {
       pending.term = term;
-      pending.forwards++;
+      if (pending.forwards++ === 0) this.#forwardedBytes += pending.data.length;
     }
   }
 
@@ -269,16 +274,22 @@ export class Proposals {
     const now = this.#clock.monotonicMs();
     for (const [, pending] of this.#pending.entries()) {
       if (pending.term === 0 || pending.term >= term) continue;
-      pending.term = 0;
-      pending.forwards = 0;
+      this.#markUnsent(pending);
       this.#send(pending, now);
     }
+  }
+
+  #markUnsent(pending: Pending): void {
+    if (pending.forwards > 0) this.#forwardedBytes -= pending.data.length;
+    pending.term = 0;
+    pending.forwards = 0;
   }
 
   #remove(pending: Pending): void {
     const removed = this.#pending.take(pending.sequence);
     assert(removed === pending, "a proposal must be settled only once");
     this.#pendingBytes -= pending.data.length;
+    if (pending.forwards > 0) this.#forwardedBytes -= pending.data.length;
   }
 }
 

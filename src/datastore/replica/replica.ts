@@ -47,6 +47,7 @@ import { FrameDispatcher } from "./peers/frame-dispatcher.ts";
 import type { ReplicaPorts } from "./ports.ts";
 import { Proposals, withCorrectedTime } from "./proposals.ts";
 import { RaftLoop } from "./raft-loop.ts";
+import { ReadPacer } from "./read-pacer.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import type { ReplicaConfig, ReplicaHooks } from "./replica-config.ts";
 import { raftLimits } from "./replica-config.ts";
@@ -76,6 +77,7 @@ export class Replica {
   readonly #applier: Applier;
   readonly #loop: RaftLoop;
   readonly #frames: FrameDispatcher;
+  readonly #readPacer: ReadPacer;
   readonly #tailGuard: TailGuard;
   readonly #housekeeping: Housekeeping;
   readonly #formatUpgrader: FormatUpgrader;
@@ -131,6 +133,7 @@ export class Replica {
         this.#loop.schedule();
       },
     );
+    this.#readPacer = new ReadPacer(clock);
     this.#snapshotSender = new SnapshotSender(clock, random, config.snapshotChunkBytes);
     this.#snapshotReceiver = new SnapshotReceiver(clock, this.rpc, ports.state, logger);
     this.hub = new WatchHub(this.#state.history(), () => this.#scheduleWatchCatchUp());
@@ -397,8 +400,11 @@ export class Replica {
   async range(request: RangeRequest): Promise<RangeResult> {
     validateTransaction({ compare: [], success: [{ type: "range", request }], failure: [] });
     if (request.serializable !== true) await this.readBarrier();
+    while (this.#readPacer.pause !== undefined) await this.#readPacer.pause;
     if (this.#stopped) throw stoppedError();
-    return this.store.read(request);
+    const result = this.store.read(request);
+    this.#readPacer.record(result);
+    return result;
   }
 
   async readRevision(): Promise<number> {
@@ -520,6 +526,7 @@ export class Replica {
     this.reads.tick(commitMs, roundTripMs);
     this.proposals.tick(commitMs);
     this.#housekeeping.tick(!this.#applier.full);
+    this.#snapshotReceiver.dropUpTo(this.store.position.index);
     this.#tailGuard.tick();
     this.scrubber.tick();
     this.#formatUpgrader.tick();

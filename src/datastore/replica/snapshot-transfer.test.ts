@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { StateDirectory } from "#datastore/store/state-directory.ts";
+import { sleep } from "#lib/async/wait.ts";
 import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { decodeFrame } from "./peers/frames.ts";
 import { ManualWorld } from "./manual-world.test-support.ts";
@@ -104,6 +105,46 @@ test("the receiver gets a new snapshot after the sender restarts", async () => {
   assert.ok(!hasKeys(world, 1, 100));
   world.start(0);
   await world.until(() => hasKeys(world, 1, 100), "the copy");
+});
+
+/** Counts the snapshots that a host starts to fetch. Each chunk and the final flush take the given time. */
+function slowDownReceiver(world: ManualWorld, at: number, delaysMs: { chunk: number; flush: number }) {
+  const state: StateDirectory = world.hosts[at]!.state;
+  const receive = state.receive.bind(state);
+  const transfers = { count: 0 };
+  state.receive = () => {
+    transfers.count++;
+    return Object.assign(receive(), {
+      flushIfDue: () => sleep(delaysMs.chunk, world),
+      flush: () => sleep(delaysMs.flush, world),
+    });
+  };
+  return transfers;
+}
+
+test("a slow receiver needs only one snapshot, although writes continue and the leader repeats its offer", async () => {
+  const world = await startPopulatedLeader();
+  await world.join();
+  const transfers = slowDownReceiver(world, 1, { chunk: 200, flush: 15_000 });
+  for (let at = 100; at < 150; at++) {
+    await world.during(world.node(0).backend.transact(put(`/k${at}`)));
+    await world.run(500);
+  }
+  assert.deepEqual([hasKeys(world, 1, 150), transfers.count], [true, 1]);
+  await world.until(() => world.node(0).replica.log.entriesBytes < 20_000, "the log to shrink again", 2000);
+});
+
+test("a transfer continues when another member becomes the leader", async () => {
+  const world = await startPopulatedLeader();
+  await world.join();
+  await world.join();
+  await world.until(() => world.roles() === "voter voter voter", "three voters");
+  await world.join();
+  const transfers = slowDownReceiver(world, 3, { chunk: 200, flush: 0 });
+  await world.until(() => transfers.count === 1, "the transfer");
+  await world.during(world.node(0).admin("transferLeadership", world.hosts[1]!.member.id));
+  await world.until(() => hasKeys(world, 3, 100), "the copy");
+  assert.deepEqual([world.leader(), transfers.count], [1, 1]);
 });
 
 test("a receiver with a full disk keeps its store and fetches the snapshot once it has space", async () => {

@@ -23,6 +23,8 @@ const reuseMs = 10_000;
 const idleTimeoutMs = 30_000;
 const stallTimeoutMs = 10_000;
 const startTimeoutMs = 2000;
+/** A transfer whose sender has been silent for this long gives way to another offer. */
+const yieldTimeoutMs = 2000;
 const maxOpen = 4;
 /**
  * How long a receiver retries one chunk. Must be less than `idleTimeoutMs`, after which the sender closes the snapshot.
@@ -109,6 +111,11 @@ export class SnapshotSender {
     this.#open.delete(token);
   }
 
+  /** Whether the member is fetching an open snapshot, or has just done so. */
+  isServing(receiver: NodeId): boolean {
+    return this.#open.values().some(({ receivers }) => receivers.has(receiver));
+  }
+
   /** Whether the receiver has stopped requesting chunks. The first call for a receiver only starts the timer. */
   isIdle(receiver: NodeId): boolean {
     const now = this.#clock.monotonicMs();
@@ -140,7 +147,15 @@ export class SnapshotSender {
   }
 }
 
-type FetchOutcome = "complete" | "failed" | "no space" | "superseded";
+/** The snapshot that is ready to be claimed, or the reason why there is none. */
+type FetchOutcome = Snapshot | "failed" | "no space" | "superseded";
+
+interface Transfer {
+  snapshot: Snapshot;
+  writer: SnapshotWriter;
+  /** When the pending chunk was requested. Infinity while the transfer waits only for the local disk. */
+  requestedMs: number;
+}
 
 /** Fetches snapshots from other members, one at a time. */
 export class SnapshotReceiver {
@@ -149,9 +164,9 @@ export class SnapshotReceiver {
   readonly #state: StateDirectory;
   readonly #logger: Logger;
   /** The transfer in progress. A superseded transfer sees the change when its pending response arrives. */
-  #current: { token: string; writer: SnapshotWriter } | undefined;
+  #current: Transfer | undefined;
   /** A flushed snapshot that is waiting for `claim`. Invariant: never set at the same time as `#current`. */
-  #complete: { token: string; writer: SnapshotWriter } | undefined;
+  #complete: Transfer | undefined;
   /** The last snapshot that did not fit on the disk. */
   #unstored: { index: number; atMs: number } | undefined;
 
@@ -168,10 +183,15 @@ export class SnapshotReceiver {
     return this.#current !== undefined || this.#clock.monotonicMs() - this.#unstored.atMs < reofferMs;
   }
 
-  /** Fetches a snapshot. Resolves when the transfer is complete, has failed, or was superseded by another. */
+  /**
+   * Fetches a snapshot, unless an earlier one is complete or making progress. A leader repeats its offer after a pause
+   * or an election, and a large transfer that started again each time would never end.
+   */
   async fetch(from: NodeId, snapshot: Snapshot): Promise<FetchOutcome> {
+    if (this.#complete !== undefined) return this.#complete.snapshot;
     const { token } = snapshot;
-    if (this.#current?.token === token || this.#complete?.token === token) return "superseded";
+    const silentMs = this.#clock.monotonicMs() - (this.#current?.requestedMs ?? -Infinity);
+    if (this.#current?.snapshot.token === token || silentMs < yieldTimeoutMs) return "superseded";
     this.#drop();
     let writer: SnapshotWriter;
     try {
@@ -179,7 +199,7 @@ export class SnapshotReceiver {
     } catch (error) {
       return this.#onFailure(snapshot, error);
     }
-    const transfer = { token, writer };
+    const transfer: Transfer = { snapshot, writer, requestedMs: Infinity };
     this.#current = transfer;
     this.#logger.info("receiving database snapshot", {
       from: formatMemberId(from),
@@ -188,10 +208,14 @@ export class SnapshotReceiver {
     try {
       for (let cursor: number | undefined = 0; cursor !== undefined;) {
         const request: Uint8Array = new ByteWriter().text(token).integer(cursor).finish();
+        transfer.requestedMs = this.#clock.monotonicMs();
         const response = new ByteReader(await this.#fetchChunk(transfer, from, request));
         if (this.#current !== transfer) return "superseded";
+        transfer.requestedMs = Infinity;
         const next = response.integer();
         transfer.writer.add(response.bytes());
+        await transfer.writer.flushIfDue();
+        if (this.#current !== transfer) return "superseded";
         cursor = next === 0 ? undefined : next;
       }
       // After a crash right after the install, this marker shows that the store is legitimately ahead of the log.
@@ -201,7 +225,7 @@ export class SnapshotReceiver {
       if (this.#current !== transfer) return "superseded";
       this.#current = undefined;
       this.#complete = transfer;
-      return "complete";
+      return snapshot;
     } catch (error) {
       if (this.#current !== transfer) return "superseded";
       this.#drop();
@@ -211,11 +235,17 @@ export class SnapshotReceiver {
 
   /** Returns the completed snapshot with this token. The caller takes ownership. */
   claim(token: string): SnapshotWriter | undefined {
-    if (this.#complete?.token !== token) return undefined;
+    if (this.#complete?.snapshot.token !== token) return undefined;
     assert(this.#current === undefined, "no transfer may be in progress while a snapshot is claimed");
     const { writer } = this.#complete;
     this.#complete = undefined;
     return writer;
+  }
+
+  /** Discards a snapshot that the replica no longer needs, because it has caught up from the log. */
+  dropUpTo(appliedIndex: number): void {
+    const transfer = this.#current ?? this.#complete;
+    if (transfer !== undefined && transfer.snapshot.metadata.index <= appliedIndex) this.#drop();
   }
 
   close(): void {

@@ -6,6 +6,7 @@ import { Worker } from "node:worker_threads";
 import { resolvesWithin } from "#lib/async/wait.ts";
 import { StatusError, toError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import { BackendClient } from "./session/backend-client.ts";
 import type { BackupChunk } from "./backup/backup-source.ts";
 import type { ReplicaSettings } from "./real-host.ts";
@@ -76,6 +77,7 @@ async function* backupChunks(
   try {
     for (let cursor: number | undefined = 0; cursor !== undefined;) {
       const chunk: BackupChunk = await control<BackupChunk>("backupChunk", token, cursor);
+      collectAfterLargeValue(chunk.bytes.length);
       yield chunk.bytes;
       cursor = chunk.next;
     }

@@ -43,7 +43,8 @@ export function forkStore(
   if (stored === undefined)
     throw new StatusError("BadRequest", "cannot start a cluster from an empty datastore");
   const position = parsePosition(stored);
-  database.exec("BEGIN IMMEDIATE");
+  // A rollback can change more pages than fit in memory.
+  database.exec("PRAGMA cache_spill = ON; BEGIN IMMEDIATE");
   try {
     const content = targetRevision(database, position, options);
     if (content < position.revision) rollBackTo(database, content);

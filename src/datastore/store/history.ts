@@ -106,7 +106,7 @@ export class History {
     if (revision <= compactRevision) return true;
     // A key's first version follows nothing, or a tombstone. The rows around a compacted tombstone are as old.
     if (version !== 1 || previous === null) return version === 1;
-    const next = this.#options.statements.rowsAfter.get(previous, 1) as HistoryRow | undefined;
+    const next = this.#options.statements.rowsAfter.get(previous) as HistoryRow | undefined;
     return next !== undefined && this.#options.verify(next).revision <= compactRevision + 1;
   }
 

@@ -16,6 +16,8 @@ export interface ScrubLimits {
 export interface ScrubStep {
   /** The number of rows checked. */
   rows: number;
+  /** The size of their values. */
+  bytes: number;
   errors: FatalError[];
 }
 
@@ -26,6 +28,8 @@ interface ScrubChecks {
   block(key: string): string | undefined;
 }
 
+const noRows = { rows: [], bytes: 0, isLast: true };
+
 /** Makes one pass. The store may change between the steps. */
 export function* scrubStore(
   statements: Statements,
@@ -35,24 +39,37 @@ export function* scrubStore(
   for (let after = 0; ;) {
     const errors: FatalError[] = [];
     // If SQLite cannot read a page, the remaining rows are unreachable.
-    const found = attempt(errors, () => statements.rowsAfter.all(after, limits.rows) as HistoryRow[]) ?? [];
-    let [rows, bytes] = [0, 0];
-    for (const row of found) {
-      if (bytes >= limits.bytes) break;
+    const { rows, bytes, isLast } = attempt(errors, () => readRows(statements, after, limits)) ?? noRows;
+    for (const row of rows) {
       attempt(errors, () => checks.row(row));
-      rows++;
-      bytes += row.value?.length ?? 0;
       after = Math.max(after + 1, row.id);
     }
-    yield { rows, errors };
-    if (rows === found.length && rows < limits.rows) break;
+    yield { rows: rows.length, bytes, errors };
+    if (isLast) break;
   }
   for (let key: string | undefined = ""; key !== undefined;) {
     const errors: FatalError[] = [];
     const start: string = key;
     key = attempt(errors, () => checks.block(start));
-    yield { rows: 0, errors };
+    yield { rows: 0, bytes: 0, errors };
   }
+}
+
+/** The checks use the same statement, so they cannot run during the iteration. */
+function readRows(
+  statements: Statements,
+  after: number,
+  limits: ScrubLimits,
+): { rows: HistoryRow[]; bytes: number; isLast: boolean } {
+  const rows: HistoryRow[] = [];
+  let bytes = 0;
+  for (const row of statements.rowsAfter.iterate(after) as Iterable<HistoryRow>) {
+    rows.push(row);
+    // The row is not verified yet, so its columns may hold anything.
+    bytes += Math.max(Number(row.size ?? row.value?.length), 0) || 0;
+    if (rows.length >= limits.rows || bytes >= limits.bytes) return { rows, bytes, isLast: false };
+  }
+  return { rows, bytes, isLast: true };
 }
 
 function attempt<T>(errors: FatalError[], check: () => T): T | undefined {

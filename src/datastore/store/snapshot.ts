@@ -7,6 +7,7 @@
 import { existsSync, rmSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { crc32 } from "node:zlib";
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import { flushPath, flushPathSync } from "#lib/host/flush.ts";
 import { ByteReader, ByteWriter, MalformedError } from "./bytes.ts";
 import { corruptError } from "./corruption.ts";
@@ -18,10 +19,10 @@ import { parsePosition } from "./stored-position.ts";
 import type { HistoryRow, Statements } from "./tables.ts";
 import { openDatabase, prepareStatements } from "./tables.ts";
 
-const rowsPerRead = 64;
 /** The version of the chunk encoding. The cluster's format is part of the metadata. */
 const chunkFormat = 1;
 const sqliteConstraint = 19;
+const maxUnflushedBytes = 16 << 20;
 
 export interface SnapshotChunk {
   bytes: Uint8Array;
@@ -71,26 +72,22 @@ export class SnapshotReader {
     const out = new ByteWriter(sizeBytes + 4096);
     out.list(after === 0 ? this.#metadata : [], ({ name, value }) => out.text(name).text(value));
     let last = after;
-    let ended = false;
+    let ended = true;
     // Include at least one row, however large the metadata is. Otherwise the next cursor would be 0, which means the
     // end.
-    do {
-      const rows = this.#statements.rowsAfter.all(last, rowsPerRead) as HistoryRow[];
-      ended = rows.length < rowsPerRead;
-      for (const row of rows) {
-        if (row.id <= last) throw corruptRowError(row);
-        writeRow(out, this.#store.verifyRow(row));
-        remaining = (remaining - row.checksum) >>> 0;
-        last = row.id;
-        if (out.length >= sizeBytes) {
-          ended &&= row === rows.at(-1);
-          break;
-        }
-      }
-    } while (!ended && out.length < sizeBytes);
+    for (const row of this.#statements.rowsAfter.iterate(after) as Iterable<HistoryRow>) {
+      if (row.id <= last) throw corruptRowError(row);
+      writeRow(out, this.#store.verifyRow(row));
+      remaining = (remaining - row.checksum) >>> 0;
+      last = row.id;
+      if (out.length < sizeBytes) continue;
+      ended = this.#statements.newestRow.get()?.["id"] === last;
+      break;
+    }
     if (ended && remaining !== 0) throw corruptError("rows are missing from its history");
     this.#remaining.set(last, remaining);
     const body = out.finish();
+    collectAfterLargeValue(body.length);
     const framed = new ByteWriter(body.length + 16)
       .integer(chunkFormat)
       .integer(crc32(body))
@@ -121,16 +118,18 @@ function beginRead(store: Store): [DatabaseSync, Statements] {
   }
 }
 
-/** Writes the chunks of a snapshot, in order, to a new database. Only `flush` and `flushSync` wait for the disk. */
+/** Writes the chunks of a snapshot, in order, to a new database. Only the flushes wait for the disk. */
 export class SnapshotWriter {
   readonly database: DatabaseSync;
   readonly #statements: Statements;
-  /** Undefined if the database is in memory. */
+  /** Undefined if the database is in memory or temporary. */
   readonly #path: string | undefined;
   #isFlushed = false;
+  #unflushedBytes = 0;
 
+  /** With the path "", the database moves from memory to a file without a name once it outgrows its cache. */
   constructor(path: string) {
-    this.#path = path === ":memory:" ? undefined : path;
+    this.#path = path === ":memory:" || path === "" ? undefined : path;
     this.database = openDatabase(path, "OFF");
     // Otherwise the whole snapshot would need space twice: in the WAL and in the database file.
     this.database.exec("PRAGMA wal_autocheckpoint = 256");
@@ -140,6 +139,8 @@ export class SnapshotWriter {
   /** Adds the rows of a chunk that are `wanted`, atomically. Throws MalformedError if it is corrupt. */
   add(chunk: Uint8Array, wanted?: (key: string, revision: number) => boolean): void {
     const reader = openChunk(chunk);
+    this.#unflushedBytes += chunk.length;
+    collectAfterLargeValue(chunk.length);
     this.database.exec("BEGIN IMMEDIATE");
     try {
       reader.list(() => this.#statements.setMeta.run(reader.text(), reader.text()));
@@ -166,6 +167,13 @@ export class SnapshotWriter {
   /** Sets a metadata value, overriding the value from the snapshot. */
   setMeta(name: string, value: string): void {
     this.#statements.setMeta.run(name, value);
+  }
+
+  /** Call this between chunks. It keeps the final flush short, and the kernel's dirty pages few. */
+  async flushIfDue(): Promise<void> {
+    if (this.#path === undefined || this.#unflushedBytes < maxUnflushedBytes) return;
+    this.#unflushedBytes = 0;
+    await flushPath(this.#path);
   }
 
   /** Makes the database file complete and durable. Nothing may be written afterwards. Rejects if the disk is full. */

@@ -10,6 +10,7 @@ import { DatabaseSync } from "node:sqlite";
 import { flushPathSync } from "#lib/host/flush.ts";
 import { MemoryValueDisk } from "./memory-value-disk.ts";
 import { SnapshotWriter } from "./snapshot.ts";
+import type { StoreParts } from "./store.ts";
 import { Store } from "./store.ts";
 import { openDatabase } from "./tables.ts";
 
@@ -58,11 +59,11 @@ export class FileStateDirectory implements StateDirectory {
     renameSync(join(this.#directory, "incoming.db"), join(this.#directory, "state.db"));
     this.#remove("incoming.db");
     flushPathSync(this.#directory);
-    return this.#open();
+    return this.#open({ isNew: true });
   }
 
-  #open(): Store {
-    this.#store = new Store(join(this.#directory, "state.db"));
+  #open(parts?: StoreParts): Store {
+    this.#store = new Store(join(this.#directory, "state.db"), parts);
     return this.#store;
   }
 

@@ -50,7 +50,7 @@ import { scrubStore } from "./scrub.ts";
 import type { Digests, StorePosition } from "./stored-position.ts";
 import { checkDigests, decodePosition, emptyPosition, encodePosition } from "./stored-position.ts";
 import type { HistoryRow, Statements } from "./tables.ts";
-import { inspectDatabase, isOutOfSpace, openDatabase, prepareStatements } from "./tables.ts";
+import { checkIntegrity, inspectDatabase, isOutOfSpace, openDatabase, prepareStatements } from "./tables.ts";
 import { FileValueDisk, valuesPath } from "./value-disk.ts";
 import type { ValueDisk } from "./value-files.ts";
 import { ValueFiles } from "./value-files.ts";
@@ -78,7 +78,7 @@ const checksumScratch = new ByteWriter(4096);
 
 const emptyBytes = new Uint8Array(0);
 
-/** Replaces the store's files with parts of a simulated disk. */
+/** Most of these replace the store's files with parts of a simulated disk. */
 export interface StoreParts {
   database?: DatabaseSync;
   /** Simulates a flush. */
@@ -87,6 +87,8 @@ export interface StoreParts {
   later?: (flushed: () => void) => void;
   /** Stores large values. Without it, an in-memory store keeps all values in the database. */
   values?: ValueDisk;
+  /** This process has just written the whole database, so SQLite's check of every page is skipped. */
+  isNew?: boolean;
 }
 
 /** What a rollback returns to. */
@@ -134,6 +136,7 @@ export class Store implements TransactionState, WatchHistory {
   #failure: unknown;
   #uncommittedMeta: UncommittedMeta[] = [];
   #uncommittedBytes = 0;
+  #loadedBytes = 0;
   readonly leases: LeaseTable;
   readonly #meta: MetaTable;
   readonly #index: KeyIndex;
@@ -168,6 +171,7 @@ export class Store implements TransactionState, WatchHistory {
     this.#ownsDatabase = parts.database === undefined;
     this.#overrides = parts;
     try {
+      if (parts.isNew !== true) checkIntegrity(this.#database);
       this.#digests = inspectDatabase(this.#database);
       this.#statements = prepareStatements(this.#database);
       this.#meta = new MetaTable(this.#statements);
@@ -293,6 +297,16 @@ export class Store implements TransactionState, WatchHistory {
   get commitDue(): boolean {
     const count = this.#position.index - this.#committed.position.index + this.#uncommittedMeta.length;
     return count >= maxUncommittedEntries || this.#uncommittedBytes >= maxUncommittedBytes;
+  }
+
+  /** Whether no more entries should be applied before a commit, because SQLite keeps its changes in memory. */
+  get commitOverdue(): boolean {
+    return this.#uncommittedBytes >= 4 * maxUncommittedBytes;
+  }
+
+  /** The total size of the values read so far. The size of an entry or a request does not tell how much it loads. */
+  get loadedBytes(): number {
+    return this.#loadedBytes;
   }
 
   /**
@@ -492,6 +506,7 @@ export class Store implements TransactionState, WatchHistory {
       Object.assign(row, { value: this.#values?.read(row.place, row.size ?? 0), place: null });
     }
     if (!matchesChecksum(row)) throw corruptRowError(row);
+    this.#loadedBytes += row.value.length;
     return row;
   }
 

@@ -115,18 +115,24 @@ function checkSchemaVersion(database: DatabaseSync, path: string): void {
   if (layout === 0) database.exec(`PRAGMA user_version = ${schemaFormat}`);
 }
 
-/**
- * Checks SQLite's own structures, and returns the digests of the parts that the store does not load into memory. This
- * reads every page, but no value file.
- */
-export function inspectDatabase(database: DatabaseSync): { schema: number; history: number } {
-  const one = (sql: string) => Object.values(database.prepare(sql).get() ?? {})[0];
-  const problem = String(one("PRAGMA integrity_check(1)"));
+/** Checks SQLite's own structures. This reads every page, but no value file. */
+export function checkIntegrity(database: DatabaseSync): void {
+  const problem = String(selectOne(database, "PRAGMA integrity_check(1)"));
   if (problem !== "ok") throw corruptError(`SQLite reports: ${problem.split("\n").at(-1)}`);
+}
+
+/** Returns the digests of the parts that the store does not load into memory. */
+export function inspectDatabase(database: DatabaseSync): { schema: number; history: number } {
   return {
-    schema: crc32(String(one("SELECT group_concat(sql, ';' ORDER BY name) FROM sqlite_schema"))),
-    history: Number(one(`SELECT ifnull(sum(checksum), 0) % ${2 ** 32} FROM history`)),
+    schema: crc32(
+      String(selectOne(database, "SELECT group_concat(sql, ';' ORDER BY name) FROM sqlite_schema")),
+    ),
+    history: Number(selectOne(database, `SELECT ifnull(sum(checksum), 0) % ${2 ** 32} FROM history`)),
   };
+}
+
+function selectOne(database: DatabaseSync, sql: string): unknown {
+  return Object.values(database.prepare(sql).get() ?? {})[0];
 }
 
 export function prepareStatements(database: DatabaseSync): Statements {
@@ -153,7 +159,8 @@ const queries = {
       WHERE c.key >= :start AND c.key < :end
     ORDER BY 1`,
   row: `SELECT ${columns} FROM history h WHERE h.id = ?`,
-  rowsAfter: `SELECT ${columns} FROM history h WHERE h.id > ? ORDER BY h.id LIMIT ?`,
+  /** Read it row by row, because any row can have a large value. */
+  rowsAfter: `SELECT ${columns} FROM history h WHERE h.id > ? ORDER BY h.id`,
   newestRow: "SELECT max(id) AS id FROM history",
   revisionAt: "SELECT id, revision FROM history WHERE id >= ? ORDER BY id LIMIT 1",
   /** Selects the latest row of a key, which may be a tombstone. */

@@ -38,3 +38,10 @@ export function takePage(range: Iterable<KeyValue>, limit: number): Omit<RangeRe
   }
   return { kvs, count: kvs.length, more: false };
 }
+
+/** Returns the size of a result's keys and values. */
+export function sizeOfRange({ kvs }: Pick<RangeResult, "kvs">): number {
+  let bytes = 0;
+  for (const { key, value } of kvs) bytes += key.length + value.length;
+  return bytes;
+}

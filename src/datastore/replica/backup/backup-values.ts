@@ -1,4 +1,4 @@
-/** Reads the values that a restore of a datastore backup would produce, without writing to disk. */
+/** Reads the values that a restore of a datastore backup would produce, without leaving a file behind. */
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import { assert } from "#lib/base/assert.ts";
 import type { ForkOptions } from "#datastore/store/fork.ts";
@@ -20,7 +20,7 @@ export async function readBackupValues(
   const isWanted = (key: string, revision: number): boolean =>
     prefixes.some((each) => key.startsWith(each)) ||
     (at !== undefined && "timeMs" in at && revision > (header?.compactRevision ?? 0));
-  const writer = new SnapshotWriter(":memory:");
+  const writer = new SnapshotWriter("");
   try {
     for await (const record of readBackup(source)) {
       if (record.type === "header") header = record.header;
@@ -29,7 +29,7 @@ export async function readBackupValues(
     }
     assert(header !== undefined, "a valid backup must have a header");
     if (at !== undefined) forkStore(writer.database, { at, takenMs: header.timeMs, metadata: () => ({}) });
-    const store = new Store(":memory:", { database: writer.database });
+    const store = new Store(":memory:", { database: writer.database, isNew: true });
     const kvs = prefixes.flatMap((key) => store.read({ key, end: prefixEnd(key) }).kvs);
     return { header, secrets, values: new Map(kvs.map(({ key, value }) => [key, value])) };
   } catch (error) {

@@ -9,9 +9,12 @@ import { FatalError } from "#lib/base/errors.ts";
 import { forkStore } from "#datastore/store/fork.ts";
 import type { Store } from "#datastore/store/store.ts";
 import type { ClusterState } from "../cluster-state.ts";
+import { LogEntries } from "../log/log-entries.ts";
 import type { RecoveredLog } from "../log/log-recovery.ts";
 import { singleVoterConfState } from "../peers/succession.ts";
+import type { Disk } from "../ports.ts";
 import { proposalOf } from "../proposals.ts";
+import { raftLimits } from "../replica-config.ts";
 
 /** The parameters of a quorum recovery. They also appear in the log output and in `trivet status`. */
 export const recoverySchema = v.object({
@@ -29,16 +32,18 @@ export type Recovery = v.InferOutput<typeof recoverySchema>;
  * Applies all remaining entries and returns their number. This includes entries that may be uncommitted, which is safe
  * because their clients get an unknown outcome.
  */
-export function applyWholeLog(store: Store, log: RecoveredLog): number {
+export function applyWholeLog(store: Store, log: RecoveredLog, disk: Disk): number {
   const entries = log.entries.filter(({ index }) => index > store.position.index);
   if (entries[0] !== undefined && entries[0].index !== store.position.index + 1)
     throw new FatalError("corrupt", "the Raft log is missing entries that the store has not applied");
-  for (let at = 0; at < entries.length; at += 500) {
-    store.batch(() => {
+  const unapplied = new LogEntries(disk, entries);
+  for (let at = 0; at < entries.length;) {
+    for (const entry of unapplied.read(at, entries.length, raftLimits.batchBytes)) {
       // Membership entries are applied as no-ops, because the recovery replaces the configuration.
-      for (const entry of entries.slice(at, at + 500))
-        store.apply(entry.index, entry.term, proposalOf(entry)?.command);
-    });
+      store.batch(() => store.apply(entry.index, entry.term, proposalOf(entry)?.command));
+      at++;
+    }
+    if (store.commitDue) store.commit();
   }
   return entries.length;
 }

@@ -76,8 +76,9 @@ export function recoverIfRequested(dataDir: string, logger: Logger): void {
   const directory = new FileStateDirectory(dataDir);
   let store = directory.open();
   if (clusterOf(store).clusterId !== marker.clusterId) {
-    const log = recoverLog(new FileDisk(join(dataDir, "log")), logger);
-    const applied = applyWholeLog(store, log);
+    const disk = new FileDisk(join(dataDir, "log"));
+    const log = recoverLog(disk, logger);
+    const applied = applyWholeLog(store, log, disk);
     store.flush();
     const cluster = clusterOf(store);
     store.close();

@@ -78,6 +78,7 @@ async function restore(
       if (record.type === "secrets") secrets = record.secrets;
       if (record.type !== "chunk") continue;
       writer.add(record.chunk);
+      await writer.flushIfDue();
       options.onChunk?.(++chunks);
     }
     if (header === undefined) throw new FatalError("corrupt", "the backup has no header");

@@ -98,7 +98,12 @@ export class Scrubber {
       this.#endIfDone();
       return;
     }
-    const { rows, errors } = step.value;
+    const { rows, bytes, errors } = step.value;
+    // One value can exceed the limit many times.
+    this.#nextCheckMs += Math.min(
+      Math.max(Math.floor(bytes / limits.bytes) - 1, 0) * stepIntervalMs,
+      maxPauseMs,
+    );
     this.progress.rows += rows;
     this.#countCorrupt(errors.length);
     for (const error of errors) this.#options.onCorruptRow(error);

@@ -51,6 +51,10 @@ export interface SegmentHeader {
   chain: number;
 }
 
+export function segmentName(number: number): string {
+  return `log-${String(number).padStart(12, "0")}`;
+}
+
 export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   const bytes = Buffer.alloc(segmentHeaderBytes);
   bytes.writeUInt32LE(segmentMagic, 0);

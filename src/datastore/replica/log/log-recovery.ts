@@ -5,11 +5,13 @@
  */
 
 import type { Logger } from "#lib/base/ports.ts";
-import type { Entry, HardState } from "#datastore/raft/types.ts";
+import type { HardState } from "#datastore/raft/types.ts";
 import { ByteReader } from "#datastore/store/bytes.ts";
 import type { ByteWriter } from "#datastore/store/bytes.ts";
 import { corruptError } from "#datastore/store/corruption.ts";
 import { checkFormat, supportedFormats } from "#datastore/store/format.ts";
+import type { RecordPlace, StoredEntry } from "./log-entries.ts";
+import { storedEntry } from "./log-entries.ts";
 import type { LogRecord } from "./log-record.ts";
 import {
   extendChain,
@@ -19,6 +21,7 @@ import {
   decodeSegmentHeader,
   storedChecksum,
   segmentHeaderBytes,
+  segmentName,
 } from "./log-record.ts";
 import type { Disk } from "../ports.ts";
 import { readEntry } from "./raft-records.ts";
@@ -33,7 +36,8 @@ export interface LogState {
 
 export interface RecoveredLog {
   state: LogState;
-  entries: Entry[];
+  /** Without their data, so that recovery needs the memory of one segment. */
+  entries: StoredEntry[];
   segments: Segment[];
   /** The offset of the next write in the newest segment. */
   position: number;
@@ -46,10 +50,6 @@ export interface RecoveredLog {
   /** What follows the last complete batch of the newest segment. */
   tail: "end" | "doubtfulEnd" | "continued" | "unreadable";
   hasTrailer: boolean;
-}
-
-export function segmentName(number: number): string {
-  return `log-${String(number).padStart(12, "0")}`;
 }
 
 export function writeLogState(out: ByteWriter, state: LogState, reset: boolean): void {
@@ -117,18 +117,18 @@ function recoverSegment(log: RecoveredLog, bytes: Buffer): void {
   const segment = log.segments.at(-1) as Segment;
   let offset = segmentHeaderBytes;
   let chain = log.chain;
-  let batch: LogRecord[] = [];
+  let batch: [LogRecord, RecordPlace][] = [];
   /** The number of batches with markers since the last one without. */
   let markedBatches = 0;
   log.position = offset;
   for (;;) {
     const decoded = decodeRecord(bytes, offset, segment.number);
     if (decoded === undefined || decoded.chain !== extendChain(storedChecksum(bytes, offset), chain)) break;
-    batch.push(decoded.record);
+    batch.push([decoded.record, { segment: segment.number, start: offset, end: offset + decoded.sizeBytes }]);
     chain = decoded.chain;
     offset += decoded.sizeBytes;
     if (!decoded.record.endsBatch) continue;
-    for (const record of batch) replayRecord(log, record);
+    for (const [record, place] of batch) replayRecord(log, record, place);
     segment.lastIndex = Math.max(segment.lastIndex, log.entries.at(-1)?.index ?? 0);
     log.chain = chain;
     log.batch = decoded.record.batch;
@@ -159,7 +159,7 @@ function recoverSegment(log: RecoveredLog, bytes: Buffer): void {
 }
 
 /** Replays one record. The oldest entries may be missing, as long as a later record marks them as compacted. */
-function replayRecord(log: RecoveredLog, record: LogRecord): void {
+function replayRecord(log: RecoveredLog, record: LogRecord, place: RecordPlace): void {
   const reader = new ByteReader(record.payload);
   if (record.type === "entry") {
     const entry = readEntry(reader);
@@ -167,7 +167,7 @@ function replayRecord(log: RecoveredLog, record: LogRecord): void {
     const slot = entry.index - (log.entries[0]?.index ?? entry.index);
     if (slot > log.entries.length) throw corruptLogError("entries", entry.index);
     log.entries.length = Math.max(slot, 0);
-    log.entries.push(entry);
+    log.entries.push(storedEntry(entry, place));
     return;
   }
   const hardState = { term: reader.integer(), vote: reader.integer(), commit: reader.integer() };

@@ -5,6 +5,7 @@
  */
 
 import { toError } from "#lib/base/errors.ts";
+import type { RecordPlace } from "./log-entries.ts";
 import type { LogRecord } from "./log-record.ts";
 import {
   encodeMarker,
@@ -13,10 +14,10 @@ import {
   markerBytes,
   recordBytes,
   segmentHeaderBytes,
+  segmentName,
 } from "./log-record.ts";
 import { isOutOfSpace } from "#datastore/store/tables.ts";
 import type { RecoveredLog, Segment } from "./log-recovery.ts";
-import { segmentName } from "./log-recovery.ts";
 import type { Disk, DiskFile } from "../ports.ts";
 
 /** A segment that is no longer written to. */
@@ -138,20 +139,24 @@ export class LogSegments {
 
   /**
    * Writes a prepared batch, which becomes durable atomically with the next flush. A new segment starts with `state`,
-   * so that it does not depend on older segments. If the disk throws, the log's content is unchanged.
+   * so that it does not depend on older segments. Returns the places of the entries. If the disk throws, the log's
+   * content is unchanged.
    */
-  append(records: readonly NewRecord[], state: Uint8Array, lastIndex: number): void {
+  append(records: readonly NewRecord[], state: Uint8Array, lastIndex: number): RecordPlace[] {
     const size = sizeOf(records);
     const next = this.#next;
     if (next !== undefined) this.#discardNextOnError(next, () => this.#startSegment(next, state));
     const segment = this.#segments.at(-1) as Segment;
     const buffer = Buffer.alloc(size + markerBytes);
+    const places: RecordPlace[] = [];
     let at = 0;
     let chain = this.#chain;
     records.forEach((record, index) => {
       const full = { ...record, batch: this.#batch + 1, endsBatch: index === records.length - 1 };
       chain = encodeRecord(buffer, at, full, segment.number, chain);
+      const start = this.#position + at;
       at += recordBytes(record.payload.length);
+      if (record.type === "entry") places.push({ segment: segment.number, start, end: this.#position + at });
     });
     buffer.set(this.#endMarker(), size);
     (this.#file as DiskFile).write(this.#position, buffer);
@@ -159,6 +164,7 @@ export class LogSegments {
     this.#chain = chain;
     this.#batch++;
     segment.lastIndex = Math.max(segment.lastIndex, lastIndex);
+    return places;
   }
 
   /** Flushes the open segment. Must not be called while `isEmpty`. */

@@ -6,8 +6,8 @@ import { FatalError } from "#lib/base/errors.ts";
 import type { Entry } from "#datastore/raft/types.ts";
 import { ByteWriter } from "#datastore/store/bytes.ts";
 import { testLogger } from "../cluster.test-support.ts";
-import { encodeRecord, segmentHeaderBytes } from "./log-record.ts";
-import { recoverLog, segmentName } from "./log-recovery.ts";
+import { encodeRecord, segmentHeaderBytes, segmentName } from "./log-record.ts";
+import { recoverLog } from "./log-recovery.ts";
 import type { LogWrite } from "./log.ts";
 import { ReplicaLog } from "./log.ts";
 import { MemoryDisk } from "./memory-disk.test-support.ts";
@@ -57,6 +57,24 @@ test("recovers entries, term and vote across many segments", async () => {
   assert.equal(reopened.lastIndex, 201);
   assert.equal(reopened.term(201), 7);
   assert.deepEqual(reopened.entries(1, 202, 1e9), log.entries(1, 202, 1e9));
+});
+
+test("only the newest entries are in memory, and the others are read from their segments and verified", async () => {
+  const disk = new MemoryDisk();
+  const { log } = open(disk, 2 << 20);
+  const entries = Array.from({ length: 24 }, (_, at) => entry(at + 1, 1, 900_000));
+  for (const each of entries) await write(log, { entries: [each] });
+  // The overwritten entries stay in the file, between the valid ones.
+  entries.splice(22, 2, entry(23, 2), entry(24, 2));
+  await write(log, { entries: entries.slice(22) });
+  const { log: reopened } = open(disk, 2 << 20);
+  for (const each of [log, reopened]) assert.deepEqual(each.entries(1, 25, Infinity), entries);
+  assert.deepEqual(reopened.entries(2, 25, 2 << 20), entries.slice(1, 3));
+  for (const { bytes } of disk.files.values()) bytes.fill(0);
+  for (const each of [log, reopened]) {
+    assert.deepEqual(each.entries(10, 25, Infinity), entries.slice(9));
+    assert.throws(() => each.entries(1, 2, 0), { kind: "corrupt" });
+  }
 });
 
 for (const end of ["a kill", "a power cut", "a power cut after writeback"] as const) {

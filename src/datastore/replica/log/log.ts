@@ -1,6 +1,5 @@
 /**
- * The durable Raft log (write-ahead log). Uncompacted entries are also kept in memory, so Raft's reads never wait and
- * the files are replayed only at startup. `log-segments.ts` manages the files.
+ * The durable Raft log (write-ahead log). `log-segments.ts` manages the files, and `log-entries.ts` serves the reads.
  *
  * Writes use group commit: while one batch is being flushed, new writes are collected into the next.
  */
@@ -12,8 +11,8 @@ import type { Entry, HardState, StoredLog } from "#datastore/raft/types.ts";
 import { ByteWriter } from "#datastore/store/bytes.ts";
 import type { FormatRange } from "#datastore/store/format.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
-import type { SlabRef } from "./entry-slabs.ts";
-import { copyFromSlabs, EntrySlabs } from "./entry-slabs.ts";
+import type { RecordPlace } from "./log-entries.ts";
+import { LogEntries } from "./log-entries.ts";
 import { isOutOfSpace } from "#datastore/store/tables.ts";
 import type { LogState } from "./log-recovery.ts";
 import { recoverLog, writeLogState } from "./log-recovery.ts";
@@ -52,14 +51,6 @@ export interface LogWrite {
   done(): void;
 }
 
-/** An entry in memory. Its data is stored in a slab. */
-interface CachedEntry {
-  head: Entry;
-  dataRef: SlabRef;
-}
-
-const emptyBytes = new Uint8Array(0);
-
 /** An upper bound: 8 bytes for each of the index, term and length varints, plus the type. */
 const entryHeaderBytes = 32;
 const maxBatchBytes = 1 << 20;
@@ -70,13 +61,10 @@ export class ReplicaLog implements StoredLog {
   readonly #segments: LogSegments;
   /** Invariant: the term and vote change here only after they are flushed. */
   #state: LogState;
-  /** The flushed entries, without gaps. Invariant: `#entries[i]` has index `#state.compactIndex + 1 + i`. */
-  #entries: CachedEntry[] = [];
-  /** The total data size of `#entries`. */
-  #entriesBytes = 0;
-  readonly #slabs = new EntrySlabs();
+  /** Invariant: there are no gaps, and the first entry has index `#state.compactIndex + 1`. */
+  readonly #entries: LogEntries;
   /** The indexes of membership changes that the commit index on disk does not cover yet, in ascending order. */
-  #pendingConfChanges: number[] = [];
+  #pendingConfChanges: number[];
   /** Writes that are not on disk yet, in order. Invariant: a batch's callbacks run in order, after its flush. */
   #queue: LogWrite[] = [];
   /** Invariant: at most one flush is in flight, and no batch is written during it. Recovery relies on this. */
@@ -88,14 +76,16 @@ export class ReplicaLog implements StoredLog {
     this.#options = options;
     const recovered = recoverLog(options.disk, options.logger, options.formats ?? supportedFormats);
     this.#state = recovered.state;
-    for (const entry of recovered.entries) this.#append(entry);
+    this.#entries = new LogEntries(options.disk, recovered.entries);
     const { commit } = recovered.state.hardState;
-    this.#pendingConfChanges = this.#pendingConfChanges.filter((index) => index > commit);
+    this.#pendingConfChanges = recovered.entries.flatMap(({ index, confChange }) =>
+      confChange !== undefined && index > commit ? index : [],
+    );
     this.#segments = new LogSegments(options.disk, options.segmentBytes ?? 8 << 20, recovered);
     if (this.#segments.isEmpty) return;
     // A killed process may have left its last batch only in the page cache. Flush it before acknowledging it or
     // appending to it.
-    this.#flush([]);
+    this.#flush([], []);
   }
 
   /** The durable term and vote. `commit` may lag behind Raft's commit index. */
@@ -124,9 +114,9 @@ export class ReplicaLog implements StoredLog {
     return this.#state.compactIndex + this.#entries.length;
   }
 
-  /** The total data size of the entries in memory. */
+  /** The total data size of the entries. */
   get entriesBytes(): number {
-    return this.#entriesBytes;
+    return this.#entries.sizeBytes;
   }
 
   get diskBytes(): number {
@@ -140,24 +130,13 @@ export class ReplicaLog implements StoredLog {
 
   term(index: number): number {
     if (index === this.#state.compactIndex) return this.#state.compactTerm;
-    const entry = this.#entries[index - this.firstIndex];
-    assert(entry !== undefined, "the index must be within the log");
-    return entry.head.term;
+    return this.#entries.term(index - this.firstIndex);
   }
 
   /** Returns the entries in [low, high), limited to `maxBytes`. The first entry is returned even if it is larger. */
   entries(low: number, high: number, maxBytes: number): Entry[] {
     assert(low >= this.firstIndex && high <= this.lastIndex + 1, "the range must be within the log");
-    const found: CachedEntry[] = [];
-    let size = 0;
-    for (let index = low; index < high; index++) {
-      const entry = this.#entries[index - this.firstIndex] as CachedEntry;
-      size += entry.dataRef.sizeBytes;
-      if (found.length > 0 && size > maxBytes) break;
-      found.push(entry);
-    }
-    const copies = copyFromSlabs(found.map(({ dataRef: kept }) => kept));
-    return found.map(({ head }, at) => ({ ...head, data: copies[at] as Uint8Array }));
+    return this.#entries.read(low - this.firstIndex, high - this.firstIndex, maxBytes);
   }
 
   /** Sets the format for later writes. A change starts a new segment, because a segment has only one format. */
@@ -181,13 +160,13 @@ export class ReplicaLog implements StoredLog {
   beginAfter(index: number, term: number): void {
     assert(this.#queue.length === 0, "beginAfter must precede all other writes");
     const write: LogWrite = { entries: [], reset: { index, term }, done: () => undefined };
-    this.#updateMemory(write);
+    this.#updateMemory([write], []);
     this.write(write);
   }
 
   /** Frees the memory that is reserved for future entries. */
   releaseCaches(): void {
-    this.#slabs.releaseSpare();
+    this.#entries.releaseSpare();
   }
 
   /** Drops the queued writes. No callback runs afterwards. */
@@ -224,7 +203,7 @@ export class ReplicaLog implements StoredLog {
     while (!this.#flushing && !this.#stopped && !this.#full && this.#queue.length > 0) {
       const { writes, records } = this.#takeBatch();
       if (records.length === 0) {
-        for (const write of writes) this.#updateMemory(write);
+        this.#updateMemory(writes, []);
         for (const write of writes) write.done();
         continue;
       }
@@ -235,13 +214,14 @@ export class ReplicaLog implements StoredLog {
   #writeBatch(writes: LogWrite[], records: NewRecord[]): void {
     const state = statePayload(this.#state, false);
     const append = () => {
+      let places: RecordPlace[];
       try {
-        this.#segments.append(records, state, newestIndex(writes));
+        places = this.#segments.append(records, state, newestIndex(writes));
       } catch (error) {
         this.#onWriteError(error, writes);
         return;
       }
-      this.#flush(writes);
+      this.#flush(writes, places);
     };
     try {
       this.#flushing = !this.#segments.prepare(records, state, (error) => {
@@ -254,12 +234,12 @@ export class ReplicaLog implements StoredLog {
     if (!this.#flushing) append();
   }
 
-  #flush(writes: LogWrite[]): void {
+  #flush(writes: LogWrite[], places: RecordPlace[]): void {
     this.#flushing = true;
     const stopTiming = this.#options.timeFlush?.();
     this.#segments.flush((error) => {
       stopTiming?.();
-      this.#onFlushed(writes, error);
+      this.#onFlushed(writes, places, error);
     });
   }
 
@@ -329,9 +309,9 @@ export class ReplicaLog implements StoredLog {
     return !this.#stopped;
   }
 
-  #onFlushed(writes: LogWrite[], error: Error | undefined): void {
+  #onFlushed(writes: LogWrite[], places: RecordPlace[], error: Error | undefined): void {
     if (!this.#endFlush(error)) return;
-    for (const write of writes) this.#updateMemory(write);
+    this.#updateMemory(writes, places);
     // The next flush starts before the callbacks run, so that the disk does not wait for them.
     this.#writeNextBatch();
     for (const write of writes) write.done();
@@ -343,48 +323,42 @@ export class ReplicaLog implements StoredLog {
     }
   }
 
-  #updateMemory(write: LogWrite): void {
-    if (write.reset !== undefined) {
-      this.#state.compactIndex = write.reset.index;
-      this.#state.compactTerm = write.reset.term;
-      this.#release(this.#entries.splice(0));
-      this.#pendingConfChanges = [];
+  /** `places` has one item for each entry of the writes. */
+  #updateMemory(writes: readonly LogWrite[], places: readonly RecordPlace[]): void {
+    let next = 0;
+    for (const { reset, compact, entries, hardState } of writes) {
+      if (reset !== undefined) {
+        this.#state.compactIndex = reset.index;
+        this.#state.compactTerm = reset.term;
+        this.#entries.truncate(0);
+        this.#pendingConfChanges = [];
+      }
+      if (compact !== undefined) this.#compactMemory(compact);
+      for (const entry of entries) this.#append(entry, places[next++]!);
+      if (hardState === undefined) continue;
+      this.#state.hardState = { ...hardState };
+      this.#pendingConfChanges = this.#pendingConfChanges.filter((index) => index > hardState.commit);
     }
-    if (write.compact !== undefined) this.#compactMemory(write.compact);
-    for (const entry of write.entries) this.#append(entry);
-    if (write.hardState === undefined) return;
-    const { hardState } = write;
-    this.#state.hardState = { ...hardState };
-    this.#pendingConfChanges = this.#pendingConfChanges.filter((index) => index > hardState.commit);
   }
 
   #compactMemory(compact: { index: number; term: number }): void {
     const count = compact.index - this.#state.compactIndex;
     if (count <= 0) return;
-    this.#release(this.#entries.splice(0, count));
+    this.#entries.removeFirst(count);
     this.#state.compactIndex = compact.index;
     this.#state.compactTerm = compact.term;
   }
 
-  #append(entry: Entry): void {
+  #append(entry: Entry, place: RecordPlace): void {
     const at = entry.index - this.firstIndex;
     if (at < 0) return;
     assert(at <= this.#entries.length, "the log must not have gaps");
     if (at < this.#entries.length) {
       this.#pendingConfChanges = this.#pendingConfChanges.filter((index) => index < entry.index);
-      this.#release(this.#entries.splice(at));
+      this.#entries.truncate(at);
     }
-    this.#entries.push({ head: { ...entry, data: emptyBytes }, dataRef: this.#slabs.add(entry.data) });
+    this.#entries.push(entry, place);
     if (entry.type === "confChange") this.#pendingConfChanges.push(entry.index);
-    this.#entriesBytes += entry.data.length;
-  }
-
-  #release(entries: readonly CachedEntry[]): void {
-    for (const { dataRef: kept } of entries) {
-      this.#entriesBytes -= kept.sizeBytes;
-      this.#slabs.release(kept);
-    }
-    assert(this.#entries.length > 0 || this.#entriesBytes === 0, "an empty log must have no entry bytes");
   }
 
   #fail(error: Error): void {

@@ -48,6 +48,8 @@ export class FrameDispatcher {
   readonly lastContactMs = new Map<NodeId, number>();
   /** When each member last accepted a message that this replica sent as leader, on the monotonic clock. */
   readonly respondedMs = new Map<NodeId, number>();
+  /** The newest leader that has offered a snapshot. */
+  #offeredBy = { from: 0, term: 0 };
   #closed = false;
 
   constructor(options: FrameDispatcherOptions) {
@@ -123,10 +125,13 @@ export class FrameDispatcher {
       this.#step(message);
       return;
     }
+    const { term = 0 } = message;
+    if (term >= this.#offeredBy.term) this.#offeredBy = { from, term };
     void snapshots.fetch(from, snapshot).then((outcome) => {
       if (this.#closed || outcome === "superseded") return;
       const body = Buffer.from(outcome === "no space" ? snapshot.token : "");
-      if (outcome === "complete") this.#step(message);
+      // A snapshot holds only committed entries, so it is valid in the term of any later leader too.
+      if (typeof outcome === "object") this.#step({ ...message, ...this.#offeredBy, snapshot: outcome });
       else calls.call(from, "snapshotFailed", body, 2000).catch(() => undefined);
       this.#options.scheduleRaftLoop();
     });

@@ -83,6 +83,7 @@ const partsToServer: Record<(typeof toServer)[number], (out: ByteWriter) => void
   acknowledges: () => undefined,
   acknowledged: () => undefined,
   understandsSame: () => undefined,
+  understandsPieces: () => undefined,
 };
 const partsToClient: Record<(typeof toClient)[number], (out: ByteWriter) => void> = {
   result: (out) => void out.integer(1).bytes(none),
@@ -92,6 +93,7 @@ const partsToClient: Record<(typeof toClient)[number], (out: ByteWriter) => void
   leadership: (out) => void out.boolean(true).integer(5),
   pong: () => undefined,
   same: (out) => void out.integer(6),
+  piece: (out) => void out.bytes(none),
 };
 
 function errorBytes(): Uint8Array {

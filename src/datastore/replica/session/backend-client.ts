@@ -20,6 +20,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import type { Leases } from "#lib/backend/leases.ts";
 import { remoteLeases } from "#lib/backend/leases.ts";
 import { PendingMap } from "#lib/base/pending-map.ts";
+import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import {
   readRangeResult,
   readTransactionResult,
@@ -39,11 +40,14 @@ import { decodePeerJson } from "../peers/peer-messages.ts";
 interface Call {
   deadlineMs: number;
   isWrite: boolean;
+  putBytes: number;
   resolve(reader: ByteReader): void;
   reject(error: Error): void;
 }
 
 const maxCalls = 16384;
+/** Less than the send queue of a connection between members, which would end the session if it overflowed. */
+const maxPendingPutBytes = 24 << 20;
 
 export class BackendClient implements Backend {
   readonly #outbox: Outbox;
@@ -56,6 +60,10 @@ export class BackendClient implements Backend {
   #leadershipSubscribed = false;
   #lastId = 0;
   #received = 0;
+  /** The sum of `putBytes` in `#calls`, until the session fails. */
+  #pendingPutBytes = 0;
+  /** The start of the next body. */
+  readonly #pieces: Uint8Array[] = [];
   /** The last events received for any watch. A "same" message refers to them. */
   #lastEvents: { events: readonly WatchEvent[]; revision: number } = { events: [], revision: 0 };
   /** The received bytes that have not been acknowledged yet. */
@@ -78,6 +86,7 @@ export class BackendClient implements Backend {
     this.#lastReceivedMs = nowMs();
     this.#outbox.open().byte(toServer.indexOf("acknowledges"));
     this.#outbox.open().byte(toServer.indexOf("understandsSame"));
+    this.#outbox.open().byte(toServer.indexOf("understandsPieces"));
   }
 
   /** The error that ended the session, or undefined while it is open. */
@@ -90,7 +99,12 @@ export class BackendClient implements Backend {
   }
 
   transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.#call("transact", (out) => writeTransaction(out, transaction), readTransactionResult);
+    return this.#call(
+      "transact",
+      (out) => writeTransaction(out, transaction),
+      readTransactionResult,
+      putBytesOf(transaction),
+    );
   }
 
   readRevision(): Promise<number> {
@@ -156,6 +170,7 @@ export class BackendClient implements Backend {
       this.fail(connectionLostError());
       throw error;
     }
+    collectAfterLargeValue(message.length);
     this.#receivedBytes += message.length;
     for (; this.#receivedBytes >= acknowledgedBytes; this.#receivedBytes -= acknowledgedBytes)
       this.#outbox.open().byte(toServer.indexOf("acknowledged"));
@@ -171,7 +186,7 @@ export class BackendClient implements Backend {
     }
     this.#outbox.open().byte(toServer.indexOf("ping"));
     for (const [id, call] of this.#calls.entries())
-      if (now >= call.deadlineMs) this.#calls.take(id)?.reject(timeoutError());
+      if (now >= call.deadlineMs) this.#takeCall(id)?.reject(timeoutError());
   }
 
   /** Closes the session and fails all pending calls and watches. */
@@ -191,19 +206,29 @@ export class BackendClient implements Backend {
     method: (typeof toServer)[number],
     write: (out: ByteWriter) => void,
     read: (reader: ByteReader) => T,
+    putBytes = 0,
   ): Promise<T> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    if (this.#calls.size >= maxCalls) return Promise.reject(overloadError());
+    if (this.#calls.size >= maxCalls || this.#pendingPutBytes + putBytes > maxPendingPutBytes)
+      return Promise.reject(overloadError());
+    this.#pendingPutBytes += putBytes;
     const id = ++this.#lastId;
     write(this.#outbox.open().byte(toServer.indexOf(method)).integer(id));
     return new Promise((resolve, reject) => {
       this.#calls.add(id, {
         deadlineMs: this.#nowMs() + this.#timeoutMs,
         isWrite: method === "transact" || method === "compact" || method === "lease",
+        putBytes,
         resolve: (reader) => resolve(read(reader)),
         reject,
       });
     });
+  }
+
+  #takeCall(id: number): Call | undefined {
+    const call = this.#calls.take(id);
+    this.#pendingPutBytes -= call?.putBytes ?? 0;
+    return call;
   }
 
   #cancel(id: number): void {
@@ -221,13 +246,20 @@ export class BackendClient implements Backend {
       this.#notifyLeadership({ leading: reader.boolean(), term: reader.integer() });
       return;
     }
+    if (type === "piece") {
+      this.#pieces.push(reader.bytes());
+      return;
+    }
     const id = reader.integer();
     if (type === "same") {
       this.#watches.get(id)?.onEvents(this.#lastEvents.events, this.#lastEvents.revision);
       return;
     }
     // Consume the body even if its call or watch is gone, because the next part follows it.
-    const body = new ByteReader(reader.bytes());
+    const end = reader.bytes();
+    const body = new ByteReader(
+      this.#pieces.length === 0 ? end : Buffer.concat([...this.#pieces.splice(0), end]),
+    );
     if (type === "events") {
       this.#lastEvents = { events: body.list(() => readWatchEvent(body)), revision: body.integer() };
       this.#watches.get(id)?.onEvents(this.#lastEvents.events, this.#lastEvents.revision);
@@ -237,7 +269,7 @@ export class BackendClient implements Backend {
       this.#watches.delete(id);
       sink?.onEnd(error);
     } else {
-      const call = this.#calls.take(id);
+      const call = this.#takeCall(id);
       if (type === "result") call?.resolve(body);
       else call?.reject(readError(body));
     }
@@ -247,4 +279,13 @@ export class BackendClient implements Backend {
     this.#leadership = leadership;
     for (const callback of this.#leadershipCallbacks) callback(leadership);
   }
+}
+
+function putBytesOf({ success, failure }: Transaction): number {
+  let bytes = 0;
+  for (const operation of success.concat(failure)) {
+    if (operation.type === "put") bytes += operation.value.length;
+    else if (operation.type === "txn") bytes += putBytesOf(operation.txn);
+  }
+  return bytes;
 }

@@ -1,11 +1,13 @@
 /**
  * The server side of a backend session, which serves another thread or node. It executes the client's requests on a
- * `Backend` (Trivet's key-value storage interface). Responses are always sent, because a client has a limited number of
- * pending calls. Watches pause while the client is not reading, and resume from the same revision (`served-watch.ts`).
+ * `Backend` (Trivet's key-value storage interface). While the client is not reading, watches pause and later resume from
+ * the same revision (`lib/backend/served-watch.ts`), and large reads are postponed.
  */
 
-import type { Backend, WatchEvent, WatchRequest } from "#lib/backend/backend.ts";
+import type { Backend, RangeRequest, WatchEvent, WatchRequest } from "#lib/backend/backend.ts";
 import { runLeaseCall } from "#lib/backend/leases.ts";
+import { sizeOfRange } from "#lib/backend/pages.ts";
+import { ServedWatch } from "#lib/backend/served-watch.ts";
 import { toError } from "#lib/base/errors.ts";
 import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import {
@@ -21,11 +23,13 @@ import type { SessionLink } from "./backend-session.ts";
 import { Outbox, toClient, toServer } from "./backend-session.ts";
 import { writeError } from "../peers/frames.ts";
 import { SendWindow } from "./send-window.ts";
-import { ServedWatch } from "./served-watch.ts";
 import { readLeaseCall } from "../peers/peer-messages.ts";
 
 /** A shared buffer, whose content is valid only within one call. */
 const bodyScratch = new ByteWriter(4096);
+/** Larger than a page, and much smaller than the limit of a frame between members. */
+const pieceBytes = 4 << 20;
+const smallResultBytes = 4 << 10;
 
 export class BackendServer {
   readonly #backend: Backend;
@@ -35,6 +39,10 @@ export class BackendServer {
   #stopLeadership: (() => void) | undefined;
   #received = 0;
   #closed = false;
+  #understandsPieces = false;
+  /** The reads whose results did not fit in the window, oldest first. */
+  readonly #postponed: { id: number; request: RangeRequest }[] = [];
+  #isRepeatingRead = false;
   /** The content of the last "events" message. */
   #lastEvents: { events: readonly WatchEvent[]; revision: number } | undefined;
 
@@ -50,6 +58,7 @@ export class BackendServer {
         later: (flush) => link.later(flush),
       },
       () => this.close(),
+      () => !this.#closed && !this.#window.isFullForResponses(0),
     );
   }
 
@@ -87,8 +96,7 @@ export class BackendServer {
     switch (type) {
       case "range": {
         const id = reader.integer();
-        const request = readRangeRequest(reader);
-        void this.#respond(id, backend.range(request), writeRangeResult);
+        void this.#read(id, readRangeRequest(reader));
         return;
       }
       case "transact": {
@@ -141,13 +149,44 @@ export class BackendServer {
       case "acknowledges":
       case "understandsSame":
         return;
+      case "understandsPieces":
+        this.#understandsPieces = true;
+        return;
       case "acknowledged":
         this.#window.onAcknowledged();
+        this.#outbox.sendQueued();
+        void this.#repeatPostponedReads();
         if (this.#window.canResume) for (const watch of this.#watches.values()) watch.resume();
         return;
       default:
         this.#outbox.open().byte(toClient.indexOf("pong"));
     }
+  }
+
+  get #isCongested(): boolean {
+    return this.#window.isFullForResponses(this.#outbox.pendingBytes);
+  }
+
+  /** A read can be repeated, so a large result is dropped rather than buffered. */
+  async #read(id: number, request: RangeRequest, mayPostpone = true): Promise<void> {
+    try {
+      const result = await this.#backend.range(request);
+      if (mayPostpone && this.#isCongested && sizeOfRange(result) > smallResultBytes)
+        this.#postponed.push({ id, request });
+      else this.#send("result", id, (out) => writeRangeResult(out, result));
+    } catch (error) {
+      this.#send("error", id, (out) => writeError(out, toError(error)));
+    }
+  }
+
+  async #repeatPostponedReads(): Promise<void> {
+    if (this.#isRepeatingRead) return;
+    this.#isRepeatingRead = true;
+    while (this.#postponed.length > 0 && !this.#isCongested && !this.#closed) {
+      const { id, request } = this.#postponed.shift()!;
+      await this.#read(id, request, false);
+    }
+    this.#isRepeatingRead = false;
   }
 
   #watch(id: number, request: WatchRequest): void {
@@ -171,8 +210,6 @@ export class BackendServer {
       return;
     }
     this.#lastEvents = { events, revision };
-    for (const { kv, previous } of events)
-      collectAfterLargeValue(kv.value.length + (previous?.value.length ?? 0));
     this.#send("events", id, (out) => {
       out.list(events, (event) => writeWatchEvent(out, event)).integer(revision);
     });
@@ -195,6 +232,10 @@ export class BackendServer {
   #send(type: (typeof toClient)[number], id: number, write: (out: ByteWriter) => void): void {
     if (this.#closed) return;
     write(bodyScratch.restart());
-    this.#outbox.open().byte(toClient.indexOf(type)).integer(id).bytes(bodyScratch.view());
+    let body = bodyScratch.view();
+    collectAfterLargeValue(body.length);
+    for (; this.#understandsPieces && body.length > pieceBytes; body = body.subarray(pieceBytes))
+      this.#outbox.open().byte(toClient.indexOf("piece")).bytes(body.subarray(0, pieceBytes));
+    this.#outbox.open().byte(toClient.indexOf(type)).integer(id).bytes(body);
   }
 }

@@ -1,11 +1,12 @@
 /** Tests flow control in backend sessions with a slow client. */
 
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
 import type { Backend, WatchEvent } from "#lib/backend/backend.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { putTransaction } from "#lib/backend/put.test-support.ts";
 import { BackendClient } from "./backend-client.ts";
 import { BackendServer } from "./backend-server.ts";
 
@@ -164,6 +165,37 @@ test("responses are sent while watches are paused", async () => {
   await settle();
   await settle();
   assert.equal(session.waiting.length, before + 1);
+});
+
+test("large responses wait for a stalled client, and no message approaches the limit of a frame", async () => {
+  const backend = new MemoryBackend();
+  await write(backend, 1200);
+  const session = new SlowSession(backend);
+  const whole = session.client.range({ key: "/", end: "0" });
+  const pages = Array.from({ length: 20 }, () => session.client.range({ key: "/", end: "0", limit: 100 }));
+  await settle();
+  assert.equal(session.waiting.length, 1);
+  assert.ok(session.waitingBytes < 5 << 20, `${session.waitingBytes} bytes wait`);
+  const range = mock.method(backend, "range");
+  await session.read();
+  assert.equal(range.mock.callCount(), 20, "the pages were read again instead of being buffered");
+  assert.deepEqual(
+    (await whole).kvs.map(({ key, value }) => [value.length, value.at(-1) === Number(key.slice(2)) % 256]),
+    Array.from({ length: 1200 }, () => [valueBytes, true]),
+  );
+  for (const { kvs } of await Promise.all(pages)) assert.equal(kvs.length, 100);
+});
+
+test("a client rejects large writes beyond its limit, and accepts them again later", async () => {
+  const session = new SlowSession(new MemoryBackend());
+  const put = (sizeBytes: number) => session.client.transact(putTransaction("/k", new Uint8Array(sizeBytes)));
+  const accepted = Array.from({ length: 25 }, () => put(1_000_000));
+  await assert.rejects(put(1_000_000), { reason: "TooManyRequests" });
+  accepted.push(put(1000));
+  await session.read();
+  accepted.push(put(1_000_000));
+  await session.read();
+  await Promise.all(accepted);
 });
 
 test("a failed send closes the session", async () => {

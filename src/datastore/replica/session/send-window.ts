@@ -32,6 +32,11 @@ export class SendWindow {
     return this.#outstandingBytes + aboutToSendBytes >= this.#windowBytes;
   }
 
+  /** Like `isFull`, for responses. Their window is twice as large, so that events cannot delay them. */
+  isFullForResponses(aboutToSendBytes: number): boolean {
+    return this.#outstandingBytes + aboutToSendBytes >= 2 * this.#windowBytes;
+  }
+
   /** Whether at least half of the window is free, so that paused watches should resume. */
   get canResume(): boolean {
     return this.#outstandingBytes <= this.#windowBytes / 2;

@@ -12,8 +12,9 @@ import { CallError, okTrailers, trailersOf } from "./status.ts";
 
 /**
  * A unary method. The request shares memory with the connection's input, and the call takes ownership of the response.
+ * A large response can be produced in parts, as the client reads it. The first part is its `messagePrefix`.
  */
-export type Unary = (request: Buffer) => Promise<FramedMessage>;
+export type Unary = (request: Buffer) => Promise<FramedMessage | AsyncIterable<Buffer>>;
 
 /** A bidirectional streaming method. */
 export type Streaming = (call: StreamingCall) => MessageHandler;
@@ -112,8 +113,10 @@ class ServerCall implements StreamReader {
     else
       (this.#unary as Unary)(this.#request).then(
         (response) => {
-          this.#send(response);
-          this.#finish(okTrailers);
+          if (Buffer.isBuffer(response)) {
+            this.#send(response);
+            this.#finish(okTrailers);
+          } else void this.#sendInParts(response);
         },
         (error: unknown) => this.#fail(error),
       );
@@ -167,7 +170,20 @@ class ServerCall implements StreamReader {
     };
   }
 
-  #send(message: FramedMessage): void {
+  async #sendInParts(parts: AsyncIterable<Buffer>): Promise<void> {
+    try {
+      for await (const part of parts) {
+        this.#send(part);
+        await this.#stream.sent();
+        if (this.#isClosed) return;
+      }
+      this.#finish(okTrailers);
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #send(message: Buffer): void {
     if (this.#isClosed) return;
     this.#sendHeaders();
     this.#stream.send(message);

@@ -80,6 +80,19 @@ export function frameInPlace(bytes: Buffer): FramedMessage {
   return bytes as FramedMessage;
 }
 
+/** Returns the prefix of a message that is sent in parts. */
+export function messagePrefix(sizeBytes: number): Buffer {
+  const maxBytes = 2 ** 32 - 1;
+  if (sizeBytes > maxBytes)
+    throw new CallError(
+      "resourceExhausted",
+      `grpc: trying to send message larger than max (${sizeBytes} vs. ${maxBytes})`,
+    );
+  const prefix = Buffer.alloc(prefixBytes);
+  prefix.writeUInt32BE(sizeBytes, 1);
+  return prefix;
+}
+
 export function frameMessage(message: Uint8Array): FramedMessage {
   const bytes = Buffer.allocUnsafe(prefixBytes + message.length);
   bytes.set(message, prefixBytes);

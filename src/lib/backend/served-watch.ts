@@ -4,11 +4,11 @@
  * history has been compacted. A slow client therefore costs no memory and never silently misses events.
  */
 
-import type { Backend, Watch, WatchEvent, WatchRequest, WatchSink } from "#lib/backend/backend.ts";
+import type { Backend, Watch, WatchEvent, WatchRequest, WatchSink } from "./backend.ts";
 import { toError } from "#lib/base/errors.ts";
 
 interface ClientSink extends WatchSink {
-  /** Whether the watch must pause: the window is full, and the events were not just sent for another watch. */
+  /** Whether the watch must pause: the client has no space for these events. */
   isFull(events: readonly WatchEvent[], revision: number): boolean;
 }
 
