@@ -284,8 +284,11 @@ describe("local volumes", { skip }, () => {
     await ready("kept");
     await sh("kept", "echo precious >/data/file");
     const volume = await volumeOf("kept");
+    const refusal = /--keep-volumes.*--discard-last-copy[^]*volume of PVC default\/kept/;
+    assert.match((await lab.exec(worker, "reset", "--yes")).stderr, refusal);
     await trivet(worker, "reset", "--yes", "--keep-volumes");
-    await trivet("n1", "remove-node", worker);
+    assert.match((await lab.exec("n1", "remove-node", worker)).stderr, refusal);
+    await trivet("n1", "remove-node", worker, "--keep-volumes");
     assert.match(await trivet("n1", "volumes"), /default\/kept .* missing: the node is not in the cluster/);
     await kubectl("delete", "pod/kept", "--force", "--ignore-not-found");
     await kubectl("delete", "pvc/kept");
@@ -316,15 +319,12 @@ describe("local volumes", { skip }, () => {
       await ready("plain", "raw");
       volumeNames.push(...(await listVolumes()));
       assert.equal((await loopDevices()).length, 2);
-      assert.match(
-        (await lab.exec(worker, "reset")).stderr,
-        /volume of PVC default\/plain \(20Mi\) would be deleted/,
-      );
-      const { code, stdout, stderr } = await lab.exec(worker, "reset", "--yes");
+      assert.match((await lab.exec(worker, "reset")).stderr, /volume of PVC default\/plain/);
+      const { code, stdout, stderr } = await lab.exec(worker, "reset", "--yes", "--discard-last-copy");
       assert.equal(code, 0, stderr);
       assert.match(stdout + stderr, /volume of PVC default\/raw \(4Mi\) is deleted/);
       assert.deepEqual(await loopDevices(), []);
-      await lab.exec("n1", "remove-node", "--force", worker);
+      await lab.exec("n1", "remove-node", "--force", "--discard-last-copy", worker);
       await waitFor("the event", async () =>
         /VolumeNodeGone/.test(await kubectl("describe", "pvc", "plain")),
       );

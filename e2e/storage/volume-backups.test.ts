@@ -203,12 +203,12 @@ describe("volume backups", { skip }, () => {
 
   test("everything is restored from S3 onto an empty machine with another name", async () => {
     const [name] = /^scheduled-\S+/m.exec(await trivet(0, "backups", "list"))!;
-    await trivet(0, "reset", "--yes");
+    await trivet(0, "reset", "--yes", "--discard-last-copy");
     const identity = ["--name=fresh", `--address=${lab.node("n1").address}`];
     const source = ["--from=s3://backups/shop", `--passphrase-file=${files}/right`, ...s3Flags()];
     assert.match(await trivet(0, "backups", "restore", name, ...identity, ...source), /restore-volumes/);
     assert.match(await trivet(1, "backups", "restore-volumes", name, "--all"), /trivet remove-node n2/);
-    await trivet(0, "remove-node", "n2", "--force");
+    await trivet(0, "remove-node", "n2", "--force", "--discard-last-copy");
     await trivet(0, "backups", "restore-volumes", name, "--all");
     assert.equal(await read(), "three\nthree\n");
     assert.match(await trivet(0, "backups", "restore-volumes", name, "--all"), /volumes restored: 0/);

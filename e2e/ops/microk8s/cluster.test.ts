@@ -29,8 +29,9 @@ describe("MicroK8s' commands on three nodes", { skip: skipUnlessHosts }, () => {
     await t.test("a rejected node keeps its own cluster", async () => {
       await assert.rejects(n2.sh(joinByToken), /not known to this cluster/);
       const forWorkers = await n1.sh("sudo trivet add-node --worker --token-ttl 600 --format short");
+      await assert.rejects(n2.sh(`microk8s join ${forWorkers}`), /volume of PVC default\/mine/);
       await assert.rejects(
-        n2.sh(`microk8s join ${forWorkers}`),
+        n2.sh(`microk8s join ${forWorkers} --keep-volumes`),
         /returning to the former cluster[^]*is for a worker/,
       );
       await waitFor(
@@ -41,7 +42,7 @@ describe("MicroK8s' commands on three nodes", { skip: skipUnlessHosts }, () => {
 
     await t.test("running nodes join with the printed command, or with a chosen token", async () => {
       const command = await n1.sh("microk8s add-node | grep -E -m1 'microk8s join [0-9.]+:25000/'");
-      assert.equal(await n2.sh(command), "Successfully joined the cluster.");
+      assert.equal(await n2.sh(`${command} --keep-volumes`), "Successfully joined the cluster.");
       await assert.rejects(n3.sh(command), /already used/);
       await n1.sh(`microk8s add-node --token ${token} --token-ttl 315360000`);
       await n3.sh(joinByToken);
@@ -84,7 +85,8 @@ describe("MicroK8s' commands on three nodes", { skip: skipUnlessHosts }, () => {
 
     await t.test("a node that leaves runs alone, with its images and volumes", async () => {
       await assert.rejects(n1.sh(`microk8s remove-node ${n2.address}`), /node "n2" has not left/);
-      await n2.sh("microk8s leave");
+      await assert.rejects(n2.sh("microk8s leave"), /PVC default\/mine[^]*imported image \S+own:1/);
+      await n2.sh("microk8s leave --keep-volumes");
       await n1.sh(`microk8s remove-node ${n2.address}`);
       assert.deepEqual([await nodesOf(n1), await nodesOf(n2)], ["n1 n3", "n2"]);
       await n2.sh(
@@ -99,14 +101,14 @@ describe("MicroK8s' commands on three nodes", { skip: skipUnlessHosts }, () => {
     });
 
     await t.test("the same token admits a worker, which leaves and is removed by its address", async () => {
-      await n2.sh(`${joinByToken} --worker`);
+      await n2.sh(`${joinByToken} --worker --keep-volumes`);
       assert.match(
         await n2.sh("microk8s status --wait-ready 2>&1"),
         /^This MicroK8s deployment is acting as a node in a cluster\.\n/,
       );
-      await n2.sh("microk8s leave");
+      await n2.sh("microk8s leave --keep-volumes");
       assert.equal(
-        await n1.sh(`sudo trivet remove-node ${n2.address}`),
+        await n1.sh(`sudo trivet remove-node ${n2.address} --keep-volumes`),
         "node n2 was removed from the cluster",
       );
       assert.deepEqual([await nodesOf(n1), await nodesOf(n2)], ["n1 n3", "n2"]);

@@ -61,16 +61,6 @@ export async function purgeRegistry(dataDir: string): Promise<void> {
     );
 }
 
-/**
- * Throws if the node is the primary. A leaving node deletes its data, and the standby may be missing the latest pushes.
- */
-export async function requireNotRegistryPrimary(dataDir: string, node: string): Promise<void> {
-  if ((await registryAccess(dataDir)).primary === node)
-    throw new Error(
-      `node "${node}" stores the registry's images: run "trivet registry move" on another control-plane node first`,
-    );
-}
-
 function call<T>(schema: Schema<T>, dataDir: string, action: string, endpoints?: string[]): Promise<T> {
   requireControlPlane(dataDir);
   return queryManagement(

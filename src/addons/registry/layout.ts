@@ -23,8 +23,10 @@ export interface StoreContents {
 
 export const storeName = "store";
 const root = `${storeName}/docker/registry/v2`;
+/** Exists from the first push on. */
+export const repositoriesPath = `${root}/repositories`;
 // No component of a repository name starts with an underscore.
-const inRepository = `${root}/repositories/(?<repository>[^_/][^/]*(?:/[^_/][^/]*)*)`;
+const inRepository = `${repositoriesPath}/(?<repository>[^_/][^/]*(?:/[^_/][^/]*)*)`;
 const digestPath = String.raw`(?<algorithm>sha\d+)/(?:\w\w/)?(?<hex>\w+)`;
 const sizeAndTime = String.raw` (?<size>\d+) (?<seconds>[\d.]+)`;
 
@@ -57,7 +59,7 @@ export function parseListing(listing: string): StoreContents {
  * Returns the directories that make a repository appear in the catalog. Their parent may contain nested repositories.
  */
 export function repositoryPaths(repository: string): string[] {
-  return ["_manifests", "_layers", "_uploads"].map((each) => `${root}/repositories/${repository}/${each}`);
+  return ["_manifests", "_layers", "_uploads"].map((each) => `${repositoriesPath}/${repository}/${each}`);
 }
 
 export function linkName({ repository, digest }: Link): string {

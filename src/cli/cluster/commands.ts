@@ -5,9 +5,9 @@ import type { CommandContext } from "../shared/context.ts";
 import {
   chosenTokenFlags,
   dataDir,
-  discardLastCopyFlag,
   durationOption,
   formatOption,
+  lastCopyFlags,
   timeout,
 } from "../shared/flags.ts";
 
@@ -19,15 +19,13 @@ export function addClusterCommands(program: Command, context: CommandContext): v
     .option("--witness", "create the token for a witness, which counts toward quorum but runs no pods")
     .addOption(formatOption(["pretty", "json", "short"]))
     .action(async (flags) => (await import("./membership.ts")).addNodeCommand(context, flags));
-  dataDir(program.command("leave").description("remove this node from its cluster and delete its data"))
-    .option("--yes", "confirm deleting the node's local volumes")
-    .option("--keep-volumes", "keep local volumes, snapshots and backups on this host")
-    .option(...discardLastCopyFlag)
+  lastCopyFlags(dataDir(program.command("leave")))
+    .description("remove this node from its cluster and delete its data")
+    .option("--yes", "confirm deleting the node's local volumes, snapshots and imported images")
     .action(async (flags) => (await import("./membership.ts")).leaveCommand(context, flags));
-  const removeNode = dataDir(program.command("remove-node <node>"))
+  const removeNode = lastCopyFlags(dataDir(program.command("remove-node <node>")))
     .description("remove another node, by name or address")
     .option("--force", "remove the node even if it is online")
-    .option(...discardLastCopyFlag)
     .option("--lock-out", "also rotate the cluster's keys, so that a lost machine has no access")
     .addOption(
       new Option(

@@ -1,6 +1,6 @@
 /** Implements `trivet add-node`, `leave` and `remove-node`. */
 import type { CommandContext } from "../shared/context.ts";
-import { removeNodeFromHost, volumeLines } from "../node/actions.ts";
+import { removeNodeFromHost } from "../node/actions.ts";
 import { requireRoot } from "#ops/service/preflight.ts";
 import {
   createChosenToken,
@@ -10,9 +10,10 @@ import {
   removeOtherNode,
   requireAbleToLeave,
 } from "#ops/setup/membership.ts";
-import { requireNotRegistryPrimary } from "#addons/registry/admin-client.ts";
-import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
-import { lastCopyGuard, roleOf } from "../shared/flags.ts";
+import type { Decision } from "#storage/last-copies/policy.ts";
+import type { RoleFlags } from "../shared/flags.ts";
+import { roleOf } from "../shared/flags.ts";
+import { lastCopyGuard } from "../shared/last-copy-guard.ts";
 import { trivetCommandElsewhere } from "../shared/hints.ts";
 import { json } from "../shared/output.ts";
 import { departureWarning, removalWarning } from "../shared/removal-warning.ts";
@@ -54,18 +55,12 @@ export async function addNodeCommand(
 
 export async function leaveCommand(
   context: CommandContext,
-  flags: { dataDir: string; yes?: boolean; keepVolumes?: boolean } & LastCopyFlags,
+  flags: { dataDir: string } & Decision,
 ): Promise<void> {
   requireRoot("leave");
   const status = await requireAbleToLeave(flags.dataDir);
-  const volumes = flags.yes === true || flags.keepVolumes === true ? "" : await volumeLines(flags.dataDir);
-  if (volumes !== "")
-    throw new Error(
-      `this node has local volumes, which the cluster would lose: "trivet leave --keep-volumes" keeps them on this host, and "trivet leave --yes" deletes them${volumes}`,
-    );
-  if (status.addons.enabled.includes("registry")) await requireNotRegistryPrimary(flags.dataDir, status.node);
   await context.progress.step(`removing node ${status.node} from the cluster`, async () => {
-    await leaveCluster(flags.dataDir, status, lastCopyGuard(context, flags));
+    await leaveCluster(flags.dataDir, status, lastCopyGuard(context, "leave", flags));
     return "removed";
   });
   await removeNodeFromHost(context, flags);
@@ -85,7 +80,7 @@ export async function removeNodeCommand(
     flags.dataDir,
     name,
     flags.force === true,
-    lastCopyGuard(context, flags),
+    lastCopyGuard(context, "remove-node", flags),
     flags,
   );
   if (flags.dryRun === true)

@@ -13,12 +13,12 @@ import { resolveNodeName } from "#ops/setup/membership.ts";
 import { kubeconfigPath } from "#lib/host/paths.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { lastCopyGuard } from "../shared/flags.ts";
-import type { LastCopyFlags } from "../shared/flags.ts";
+import { lastCopyGuard } from "../shared/last-copy-guard.ts";
+import type { Decision } from "#storage/last-copies/policy.ts";
 import { printable } from "../shared/output.ts";
 import { describeFollowUp, describePlan, describeResult } from "./rotation-report.ts";
 
-export interface RotationFlags extends LastCopyFlags {
+export interface RotationFlags extends Decision {
   dataDir: string;
   yes?: boolean;
   dryRun?: boolean;
@@ -60,7 +60,8 @@ async function rotate(
     );
 
   const plan = await planKeyRotation(options, request);
-  if (plan.nodeToRemove !== undefined) await lastCopyGuard(context, flags)(dataDir, plan.nodeToRemove);
+  if (plan.nodeToRemove !== undefined)
+    await lastCopyGuard(context, "remove-node", flags)(dataDir, plan.nodeToRemove);
   context.print(printable(describePlan(plan)));
   if (flags.dryRun === true)
     return context.print(printable([...(await followUp()), "", "nothing was changed (--dry-run)"]));

@@ -85,7 +85,7 @@ export const examples: Readonly<Record<string, Record<string, string>>> = {
   start: { "Allow more time on a slow host": "--timeout 5m" },
   stop: { 'Stop the node until the next "trivet start"': "" },
   restart: { "Restart with a new address": "--address 192.0.2.20" },
-  reset: { "Remove the node, but keep its local volumes and backups": "--yes --keep-volumes" },
+  reset: { "Remove the node, but keep its volumes, backups and images": "--yes --keep-volumes" },
   certs: { "Renew this node's certificates": "--renew" },
   inspect: { "Write a support bundle for a bug report": "--output report.tar.gz" },
   migrate: {

@@ -26,8 +26,10 @@ import { startCommand, stopCommand, stopPodsCommand } from "../node/actions.ts";
 import { addonTeardown as teardown } from "../shared/addon-teardown.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { removalWarning } from "../shared/removal-warning.ts";
-import { lastCopyGuard, roleOf } from "../shared/flags.ts";
-import type { LastCopyFlags, RoleFlags } from "../shared/flags.ts";
+import { lastCopyGuard } from "../shared/last-copy-guard.ts";
+import type { Decision } from "#storage/last-copies/policy.ts";
+import { roleOf } from "../shared/flags.ts";
+import type { RoleFlags } from "../shared/flags.ts";
 
 interface Flags {
   dataDir: string;
@@ -142,14 +144,14 @@ export async function addNodeCommand(
 export async function joinCommand(
   context: CommandContext,
   url: string,
-  flags: Flags & RoleFlags & LastCopyFlags,
+  flags: Flags & RoleFlags & Decision,
 ): Promise<void> {
   applyArgumentFiles(flags.dataDir, (text) => context.progress.line(text));
   const outcome = await joinFromSingleNode(
     { context, dataDir: flags.dataDir, teardown },
     url,
     roleOf(flags),
-    lastCopyGuard(context, flags),
+    lastCopyGuard(context, "microk8s", flags),
   );
   if (outcome === "joined") return context.print("Successfully joined the cluster.");
   // Ansible roles tolerate this failure if they find MicroK8s' words on standard output.
@@ -159,19 +161,27 @@ export async function joinCommand(
 
 export async function leaveCommand(
   context: CommandContext,
-  { dataDir, ...flags }: Flags & LastCopyFlags,
+  { dataDir, ...flags }: Flags & Decision,
 ): Promise<void> {
-  const hasLeft = await leaveToSingleNode({ context, dataDir, teardown }, lastCopyGuard(context, flags));
+  const hasLeft = await leaveToSingleNode(
+    { context, dataDir, teardown },
+    lastCopyGuard(context, "microk8s", flags),
+  );
   context.print(`This node is ${hasLeft ? "now" : "already"} a single-node cluster.`);
 }
 
 export async function removeNodeCommand(
   context: CommandContext,
   node: string,
-  { dataDir, force = false, ...flags }: Flags & LastCopyFlags & { force?: boolean },
+  { dataDir, force = false, ...flags }: Flags & Decision & { force?: boolean },
 ): Promise<void> {
   requireControlPlane(dataDir);
-  const removed = await removeDepartedNode(dataDir, node, force, lastCopyGuard(context, flags));
+  const removed = await removeDepartedNode(
+    dataDir,
+    node,
+    force,
+    lastCopyGuard(context, "remove-node", flags),
+  );
   context.print(
     `Node ${node} ${removed ? "was removed from" : "has already left, or was never in"} the cluster.`,
   );

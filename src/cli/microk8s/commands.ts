@@ -9,9 +9,9 @@ import {
   addonFlag,
   chosenTokenFlags,
   dataDir,
-  discardLastCopyFlag,
   durationOption,
   formatOption,
+  lastCopyFlags,
   loopbackFlag,
   passThroughArguments,
   toolDataDir,
@@ -105,20 +105,18 @@ function addClusterCommands(parent: Command, context: CommandContext): void {
     .action(async (flags) => (await actions()).addNodeCommand(context, flags));
   // The hidden flags have no effect: the cluster is always verified, there is no memory guard, and the role is the default.
   hiddenFlags(
-    declare(parent, "join <url>", "move this single node into another cluster"),
+    lastCopyFlags(declare(parent, "join <url>", "move this single node into another cluster")),
     "--skip-verify",
     "--disable-low-memory-guard",
   )
     .addOption(new Option("--controlplane").hideHelp().conflicts("worker"))
     .option("--worker", "join as a worker, which runs no control plane")
-    .option(...discardLastCopyFlag)
     .action(async (url, flags) => (await actions()).joinCommand(context, url, flags));
-  declare(parent, "leave", "leave the cluster, and continue as a single node")
-    .option(...discardLastCopyFlag)
-    .action(async (flags) => (await actions()).leaveCommand(context, flags));
-  declare(parent, "remove-node <node>", "remove a departed node, by name or address")
+  lastCopyFlags(declare(parent, "leave", "leave the cluster, and continue as a single node")).action(
+    async (flags) => (await actions()).leaveCommand(context, flags),
+  );
+  lastCopyFlags(declare(parent, "remove-node <node>", "remove a departed node, by name or address"))
     .option("--force", "remove a control-plane node that has not left")
-    .option(...discardLastCopyFlag)
     .action(async (node, flags) => (await actions()).removeNodeCommand(context, node, flags));
 }
 

@@ -7,8 +7,9 @@ import { readNodeSettings } from "#cluster/state/node-settings.ts";
 import { deleteVolumes, describeVolumeRemoval } from "#storage/local/node/removal.ts";
 import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
 import type { CommandContext } from "../shared/context.ts";
-import { lastCopyGuard } from "../shared/flags.ts";
-import type { LastCopyFlags } from "../shared/flags.ts";
+import { lastCopyGuard } from "../shared/last-copy-guard.ts";
+import { formatLastCopies } from "#storage/last-copies/policy.ts";
+import type { Decision } from "#storage/last-copies/policy.ts";
 import { isDataDirectory, removeDataDirectory } from "#ops/reset/data-directory.ts";
 import type { AddressFlags } from "#ops/setup/address-change.ts";
 import { parseAddressFlags, saveAddressChanges } from "#ops/setup/address-change.ts";
@@ -104,16 +105,11 @@ export async function updateProgramsCommand(
   if (updates.length === 0) context.print("no unpacked program has an update");
 }
 
-interface RemovalFlags {
+interface RemovalFlags extends Decision {
   dataDir: string;
-  yes?: boolean;
-  keepVolumes?: boolean;
 }
 
-export async function resetCommand(
-  context: CommandContext,
-  flags: RemovalFlags & LastCopyFlags,
-): Promise<void> {
+export async function resetCommand(context: CommandContext, flags: RemovalFlags): Promise<void> {
   const { dataDir } = flags;
   requireRoot("reset");
   if (!isDataDirectory(dataDir) && !hasUnit(dataDir) && !isStarted(dataDir) && !occupiesHost(dataDir)) {
@@ -122,13 +118,8 @@ export async function resetCommand(
     if (flags.yes === true && findOtherNode(dataDir) === undefined) unlinkCommands(context.launcher, dataDir);
     return;
   }
-  if (flags.yes !== true)
-    throw new Error(
-      flags.keepVolumes === true
-        ? `reset removes this node (${dataDir}), except for its local volumes and backups: confirm with "trivet reset --yes --keep-volumes"`
-        : `reset permanently removes this node with all its containers and data (${dataDir}): confirm with "--yes", or keep its local volumes and backups with "trivet reset --yes --keep-volumes"${await volumeLines(dataDir)}`,
-    );
-  if (flags.keepVolumes !== true) await lastCopyGuard(context, flags)(dataDir);
+  if (flags.yes !== true) throw new Error(await describeReset(context, flags));
+  await lastCopyGuard(context, "reset", flags)(dataDir);
   await removeNodeFromHost(context, flags);
   if (findOtherNode(dataDir) !== undefined) return;
   disableGroup();
@@ -140,23 +131,42 @@ export async function removeNodeFromHost(
   context: CommandContext,
   { dataDir, keepVolumes = false }: RemovalFlags,
 ): Promise<void> {
+  const keptEntries = keepVolumes && isDataDirectory(dataDir) ? await prepareToKeep(context, dataDir) : [];
   await removeAllButData(context, dataDir, addonTeardown);
   if (!isDataDirectory(dataDir)) return;
   for (const line of await describeVolumeRemoval(dataDir, keepVolumes ? "is kept" : "is deleted"))
     context.progress.line(line);
   await context.progress.step("removing the data", async (report) => {
     if (!keepVolumes) await runBestEffort("removing local volumes", report, () => deleteVolumes(dataDir));
-    const kept = await removeDataDirectory(dataDir, { keepVolumes });
-    if (kept.includes("backups"))
+    const kept = await removeDataDirectory(dataDir, { keepVolumes, keptEntries });
+    for (const name of kept.filter((each) => /^(backups$|before-join-)/.test(each)))
       report(
-        `the backups in ${dataDir}/backups contain the cluster's keys: delete them before you dispose of the disk`,
+        `the files in ${dataDir}/${name} contain a cluster's keys: delete them before you dispose of the disk`,
       );
     if (kept.length > 0) return printable([`kept in ${dataDir}: ${kept.join(", ")}`]);
     return `${dataDir} ${existsSync(dataDir) ? "emptied" : "removed"}`;
   });
 }
 
-/** Lists the node's local volumes, for appending to an error message. Returns "" if there are none. */
-export async function volumeLines(dataDir: string): Promise<string> {
-  return (await describeVolumeRemoval(dataDir)).map((line) => `\n  ${line}`).join("");
+/** Returns the entries to keep. A running kubelet would delete the records of the preserved images. */
+async function prepareToKeep(context: CommandContext, dataDir: string): Promise<string[]> {
+  const { hasUnsharedImports, preserveUnsharedImports } = await import("#ops/images/kept-images.ts");
+  if (await hasUnsharedImports(dataDir))
+    await context.progress.step("keeping the imported images", async () => {
+      await stopNode(dataDir, stopTimeoutMs);
+      await preserveUnsharedImports(dataDir);
+      return "kept";
+    });
+  return (await import("#storage/last-copies/on-disk.ts")).listKeptEntries(dataDir);
+}
+
+async function describeReset({ progress }: CommandContext, flags: RemovalFlags): Promise<string> {
+  const { dataDir, keepVolumes } = flags;
+  const { endsCluster, findLastCopies } = await import("#storage/last-copies/check.ts");
+  const objects = endsCluster(dataDir) ? ", including the cluster's objects" : "";
+  const effect = `reset permanently removes this node with its containers and data (${dataDir})${objects}`;
+  const keeping = '"trivet reset --yes --keep-volumes"';
+  if (keepVolumes) return `${effect}, except for its volumes, backups and images: confirm with ${keeping}`;
+  const copies = await findLastCopies({ command: "reset", dataDir, warn: (text) => progress.line(text) });
+  return `${effect}: confirm with "--yes", or keep its volumes, backups and images with ${keeping}${formatLastCopies(copies)}`;
 }

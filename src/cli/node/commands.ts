@@ -1,7 +1,7 @@
 /** Declares the commands that start, stop and remove the node on this host. */
 import type { Command } from "commander";
 import type { CommandContext } from "../shared/context.ts";
-import { dataDir, discardLastCopyFlag, timeout } from "../shared/flags.ts";
+import { dataDir, lastCopyFlags, timeout } from "../shared/flags.ts";
 import { addServeCommand } from "./serve-command.ts";
 
 export function addNodeCommands(program: Command, context: CommandContext): void {
@@ -40,13 +40,9 @@ export function addNodeCommands(program: Command, context: CommandContext): void
     .description("update nginx, restic and the other programs that this node has unpacked, and restart it")
     .addOption(timeout())
     .action(async (flags) => (await import("./actions.ts")).updateProgramsCommand(context, flags));
-  dataDir(program.command("reset").description("remove the node with all its containers and data"))
+  lastCopyFlags(dataDir(program.command("reset")))
+    .description("remove the node with all its containers and data")
     .option("--yes", "confirm the removal")
-    .option(...discardLastCopyFlag)
-    .option(
-      "--keep-volumes",
-      "keep local volumes, snapshots and backups, so that the node can rejoin with them",
-    )
     .action(async (flags) => (await import("./actions.ts")).resetCommand(context, flags));
   addServeCommand(program, context);
 }

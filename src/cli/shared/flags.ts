@@ -8,8 +8,6 @@ import type { NodeRole } from "#cluster/state/token.ts";
 import { identityKeys, defaultConfigPath, settingKeys, settings } from "#ops/config/settings.ts";
 import type { SettingKey } from "#ops/config/settings.ts";
 import type { Sources } from "#ops/config/sources.ts";
-import type { DataGuard } from "#ops/setup/membership.ts";
-import type { CommandContext } from "./context.ts";
 
 export function dataDir(command: Command): Command {
   return command.addOption(
@@ -97,19 +95,14 @@ export function newClusterOption(key: SettingKey): Option {
   return new Option(`--${key} ${settings[key].argument}`, `for a new cluster: ${settings[key].description}`);
 }
 
-export const discardLastCopyFlag = [
-  "--discard-last-copy",
-  "continue even if the node has the last current copy of a replicated volume; loses data",
-] as const;
-
-export interface LastCopyFlags {
-  discardLastCopy?: boolean;
-}
-
-export function lastCopyGuard({ progress }: CommandContext, flags: LastCopyFlags): DataGuard {
-  const policy = { mayDiscard: flags.discardLastCopy === true, warn: (text: string) => progress.line(text) };
-  return async (directory, node) =>
-    (await import("#storage/replication/admin/last-copies.ts")).guardLastCopies(directory, node, policy);
+/** Adds the flags that decide what happens to the data that only the removed node has. */
+export function lastCopyFlags(command: Command): Command {
+  return command
+    .option("--keep-volumes", "keep volumes, snapshots, backups and images on the machine, for a rejoin")
+    .option(
+      "--discard-last-copy",
+      "continue even if the node has data that exists nowhere else; loses that data",
+    );
 }
 
 /** Parses a revision ("12345") or any time that `Date.parse` accepts ("2026-11-23T20:15:00Z"). */

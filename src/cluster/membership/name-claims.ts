@@ -43,6 +43,6 @@ export function releaseName(backend: Backend, name: string): Promise<void> {
 export function nameTakenError(name: string): StatusError {
   return new StatusError(
     "AlreadyExists",
-    `a node named "${name}" is already in this cluster: choose another with --name, or remove it first with "trivet remove-node ${name}", which keeps its local volumes`,
+    `a node named "${name}" is already in this cluster: choose another with --name, or remove it first with "trivet remove-node ${name} --keep-volumes"`,
   );
 }

@@ -11,6 +11,7 @@ import type { Logger } from "#lib/base/ports.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 import * as v from "valibot";
+import { readApiServers } from "./api-servers.ts";
 import type { NodeIdentity } from "./identity.ts";
 
 const memberSchema = v.object({
@@ -26,6 +27,13 @@ const membershipSchema = v.object({
 /** A corrupt file is ignored, because the node rewrites it from its replica. */
 export function readLastMembership(dataDir: string): JoinGrant | undefined {
   return tryParseJson(membershipSchema, readIfExists(pathOf(dataDir)) ?? "");
+}
+
+/** The disk may have lost the list of members, and a cluster with an external etcd has none. */
+export function isOnlyMember(dataDir: string, identity: NodeIdentity): boolean {
+  const names =
+    readLastMembership(dataDir)?.peers.map(({ name }) => name) ?? Object.keys(readApiServers(dataDir).nodes);
+  return identity.role === "control-plane" && names.every((name) => name === identity.name);
 }
 
 /** Returns a callback for the replica's status. It writes the file only when the members change. */

@@ -1,7 +1,6 @@
 /** Explains a replica's failure or corruption with what the administrator must do, and ends a process without a replica. */
-import { readApiServers } from "#cluster/state/api-servers.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
-import { readLastMembership } from "#cluster/state/last-membership.ts";
+import { isOnlyMember } from "#cluster/state/last-membership.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import { exitCodes, FatalError } from "#lib/base/errors.ts";
@@ -19,7 +18,7 @@ const adviceTimeoutMs = 30_000;
 /** The supervisor restarts the node with a backoff. */
 export async function exitAfterFailure(node: FailedNode, error: Error): Promise<never> {
   try {
-    const needsRestore = isAboutData(error) && isOnlyMember(node);
+    const needsRestore = isAboutData(error) && isOnlyMember(node.dataDir, node.identity);
     const message = needsRestore
       ? `${error.message}; if this error repeats, ${await adviseRestore(node)}`
       : error.message;
@@ -32,7 +31,7 @@ export async function exitAfterFailure(node: FailedNode, error: Error): Promise<
 /** Adds the remedy to the error of a replica that cannot open its data. */
 export async function explainFailedOpen(node: FailedNode, error: unknown): Promise<unknown> {
   if (!isAboutData(error)) return error;
-  const message = isOnlyMember(node)
+  const message = isOnlyMember(node.dataDir, node.identity)
     ? `${error.message}; ${await adviseRestore(node)}`
     : `${error.message}; the other members have the data, so if this error repeats, run "trivet reset --yes --keep-volumes" and join again`;
   return new FatalError(error.kind, message, { cause: error });
@@ -53,13 +52,6 @@ export function createCorruptionLogger(node: FailedNode): (status: ReplicaStatus
 
 function isAboutData(error: unknown): error is FatalError {
   return error instanceof FatalError && (error.kind === "corrupt" || error.kind === "badDataDir");
-}
-
-/** The disk may have lost the list of members too. */
-function isOnlyMember({ dataDir, identity }: FailedNode): boolean {
-  const names =
-    readLastMembership(dataDir)?.peers.map(({ name }) => name) ?? Object.keys(readApiServers(dataDir).nodes);
-  return identity.role === "control-plane" && names.every((name) => name === identity.name);
 }
 
 /** Never rejects. */

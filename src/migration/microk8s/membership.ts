@@ -31,7 +31,6 @@ import { withSetupLock } from "#ops/setup/setup-lock.ts";
 import { startForUsers } from "#ops/setup/start.ts";
 import { joinNode, setUpNode } from "#ops/setup/up.ts";
 import { readStatus } from "#ops/status/node-status.ts";
-import { requireNotRegistryPrimary } from "#addons/registry/admin-client.ts";
 import { firstSettings, setupRequest } from "./node.ts";
 
 interface Host {
@@ -100,11 +99,8 @@ export async function leaveToSingleNode(host: Host, guard: DataGuard): Promise<b
   if (await isSingleNode(dataDir)) return false;
   const identity = requireNode(dataDir);
   const request = setupRequest(context, dataDir, sameNodeSettings(dataDir, identity, "control-plane"));
-  if (identity.role !== "worker") {
-    const status = await requireAbleToLeave(dataDir);
-    if (status.addons.enabled.includes("registry")) await requireNotRegistryPrimary(dataDir, status.node);
-    await leaveCluster(dataDir, status, guard);
-  } else await guard(dataDir);
+  if (identity.role === "worker") await guard(dataDir);
+  else await leaveCluster(dataDir, await requireAbleToLeave(dataDir), guard);
   await moveClusterAside(host, "leave");
   await setUpNode(request);
   return true;

@@ -70,11 +70,14 @@ export async function exportToStdoutArguments(dataDir: string, names: string[]):
 async function namesToExport(dataDir: string, names: string[]): Promise<string[]> {
   const socket = requireContainerdSocket(dataDir);
   if (names.length > 0) return (await Promise.all(names.map((name) => resolveNames(socket, name)))).flat();
-  const all = (await listImages(dataDir)).flatMap(({ name }) =>
-    /sha256:|^trivet\.local\//.test(name) ? [] : name,
-  );
+  const all = (await listImages(dataDir)).map(({ name }) => name).filter(isUserImageName);
   if (all.length === 0) throw new Error("failed to export images: this node has only built-in ones");
   return all;
+}
+
+/** Returns false for digests and built-in images. */
+export function isUserImageName(name: string): boolean {
+  return !/sha256:|^trivet\.local\//.test(name);
 }
 
 export async function listImages(dataDir: string): Promise<{ name: string; sizeBytes: number }[]> {

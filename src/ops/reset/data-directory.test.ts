@@ -86,6 +86,14 @@ test("volumes and backups can be kept, and deleted by a later reset", async (t) 
   assert.equal(existsSync(directory), false);
 });
 
+test("further entries can be kept, and deleted by a later reset", async (t) => {
+  const directory = directoryWith(t, node);
+  await removeDataDirectory(directory, { keepVolumes: true, keptEntries: ["registry"] });
+  assert.deepEqual(filesIn(directory), [".trivet-data", "registry/blobs/a"]);
+  await removeDataDirectory(directory, everything);
+  assert.equal(existsSync(directory), false);
+});
+
 test("backups in a linked directory survive reset and purge", async (t) => {
   const [directory, nas] = [directoryWith(t, node), directoryWith(t, userData)];
   symlinkSync(join(nas, "backups"), join(directory, "backups"));

@@ -131,16 +131,17 @@ export async function withDataDirectory<T>(dataDir: string, work: () => Promise<
  */
 export async function removeDataDirectory(
   dataDir: string,
-  { keepVolumes }: { keepVolumes: boolean },
+  { keepVolumes, keptEntries = [] }: { keepVolumes: boolean; keptEntries?: readonly string[] },
 ): Promise<string[]> {
   if (!isDataDirectory(dataDir)) return namesIn(dataDir);
   const marker = join(dataDir, markerName);
   // The other signatures are about to be deleted. A full disk must not prevent the removal.
   await writeFile(marker, "", { flag: "a", mode: 0o600 }).catch(ignoreErrorCodes("ENOSPC", "EDQUOT"));
-  for (const path of [...nodeFiles(dataDir), ...(keepVolumes ? [] : userFiles(dataDir))])
+  const removed = nodeFiles(dataDir).filter((path) => !keptEntries.includes(path.split("/")[0]!));
+  for (const path of [...removed, ...(keepVolumes ? [] : userFiles(dataDir))])
     await removeTree(join(dataDir, path));
   for (const name of Object.keys(userData)) await removeIfEmpty(join(dataDir, name));
-  if (userFiles(dataDir).length === 0) rmSync(marker, { force: true });
+  if (userFiles(dataDir).length + keptEntries.length === 0) rmSync(marker, { force: true });
   await removeIfEmpty(dataDir);
   return namesIn(dataDir).filter((name) => name !== markerName);
 }

@@ -120,6 +120,14 @@ describe("ImageReconciler", () => {
     assert.deepEqual(node.blobsRead, [5, 4, 5]);
   });
 
+  test("an image that a reset has kept becomes a local import in a cluster that does not list it", async () => {
+    const image = imageOf(["layer"]);
+    await node.syncWith(image);
+    node.names.clear();
+    await node.syncWith();
+    assert.deepEqual([node.names.get(appName), node.files], [image.root, []]);
+  });
+
   const faults: Record<string, Sender> = {
     changed: (bytes) => [Buffer.alloc(bytes.length)],
     short: (bytes) => [bytes.subarray(0, -1)],

@@ -4,7 +4,7 @@
  */
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { beingCopied, nameTaken } from "#kube/contracts/shared-images.ts";
-import type { Catalogue, ImageReport, SharedImage } from "#kube/contracts/shared-images.ts";
+import type { Catalogue, ImageReport, ImportedImage, SharedImage } from "#kube/contracts/shared-images.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { ReconcilerOptions } from "#lib/async/reconciler.ts";
 import { errorMessage } from "#lib/base/errors.ts";
@@ -118,6 +118,7 @@ export class ImageReconciler {
     const { localImages, installer, sources } = this.#options;
     const { images } = catalogue;
     this.#states = new Map([...this.#states].filter(([id]) => images.some((each) => each.id === id)));
+    await this.#reinstallUnlisted(catalogue);
     await this.#prune(signal, catalogue);
     const roots = await installer.roots();
     const fetcher = new Fetcher(sources, localImages.blobs);
@@ -147,7 +148,7 @@ export class ImageReconciler {
     if (failures.length > 0) throw new Error(failures.join("; "));
   }
 
-  #completeRecord(image: SharedImage): LocalImage | undefined {
+  #completeRecord(image: ImportedImage): LocalImage | undefined {
     const { localImages } = this.#options;
     const record = localImages.of(image);
     return record?.stage !== "retired" && record?.blobs.every((each) => localImages.blobs.has(each))
@@ -202,6 +203,18 @@ export class ImageReconciler {
     logger.info("installed shared image", { name, digest: root.digest, importedOn: image.node });
     onInstalled(name);
     return true;
+  }
+
+  /** An unlisted image lives on in containerd as a local import. After a reset, containerd must get it back first. */
+  async #reinstallUnlisted(catalogue: Catalogue): Promise<void> {
+    const { localImages, installer, onInstalled } = this.#options;
+    for (const record of localImages.all().toReversed()) {
+      const { name } = record.image;
+      if (record.stage !== "installed" || planCleanup(record, catalogue, () => true) !== "retire") continue;
+      if ((await installer.roots()).has(name) || !this.#completeRecord(record.image)) continue;
+      await installer.install(record, new Set());
+      onInstalled(name);
+    }
   }
 
   async #prune(signal: AbortSignal, catalogue: Catalogue): Promise<void> {

@@ -1,8 +1,9 @@
 /**
- * Stages an image from containerd for sharing, and rejects content that was pulled from a registry. Runs in the CLI.
+ * Takes an image from containerd into `shared-images`, to share it or to keep it through a reset. Runs in the CLI.
  */
 import { randomBytes } from "node:crypto";
-import type { ImportedImage } from "#kube/contracts/shared-images.ts";
+import type { Descriptor, ImportedImage } from "#kube/contracts/shared-images.ts";
+import { flushPath } from "#lib/host/flush.ts";
 import { imageRoots, pulledBlobs } from "../images/ctr.ts";
 import { bytesOf, containerdBlobs } from "./blob-store.ts";
 import { validateImport } from "./catalogue-rules.ts";
@@ -11,7 +12,7 @@ import { contentsOf, sizeOf } from "./manifests.ts";
 import type { SharingLocation } from "./context.ts";
 
 /**
- * Puts the image in the node's inbox. Rejects if the image cannot be shared.
+ * Puts the image in the node's inbox. Rejects if the image cannot be shared, or if any of it was pulled.
  * @param suppliedDigests the digests of the files that the user supplied. An archive may refer to blobs that it does
  * not contain.
  */
@@ -21,9 +22,7 @@ export async function stageImage(
   suppliedDigests: () => Promise<ReadonlySet<string>>,
 ): Promise<ImportedImage> {
   const source = containerdBlobs(location.containerdDir);
-  const found = (await imageRoots(location.socket)).get(name);
-  if (!found) throw new Error("the image is not on this node");
-  const root = { ...found, size: bytesOf(source.path(found.digest)) };
+  const root = await rootOf(location, name);
   const pulled = await pulledBlobs(location.socket);
   const localImages = new LocalImages(location.dir);
   const rejectIfPulled = async (digest: string): Promise<void> => {
@@ -50,4 +49,30 @@ export async function stageImage(
   const image = { ...validated, atMs: Date.now() };
   await localImages.addToInbox({ image, blobs: blobs.map(({ digest }) => digest), stage: "offered" }, source);
   return image;
+}
+
+/**
+ * Records an image without offering it, while the kubelet is stopped. The next kubelet finds it in no catalogue, so it
+ * installs the image as a local import and deletes the record.
+ */
+export async function preserveImage(location: SharingLocation, name: string): Promise<void> {
+  const source = containerdBlobs(location.containerdDir);
+  const root = await rootOf(location, name);
+  const { blobs, architectures } = await contentsOf(root, (blob) => source.text(blob));
+  const localImages = new LocalImages(location.dir);
+  localImages.createDirectories();
+  for (const { digest } of blobs) await localImages.blobs.linkFrom(source, digest);
+  await flushPath(localImages.blobs.dir);
+  const origin = { id: "preserved", node: location.nodeName, atMs: Date.now() };
+  localImages.set({
+    image: { ...origin, name, root, sizeBytes: sizeOf(blobs), architectures },
+    blobs: blobs.map(({ digest }) => digest),
+    stage: "installed",
+  });
+}
+
+async function rootOf({ socket, containerdDir }: SharingLocation, name: string): Promise<Descriptor> {
+  const found = (await imageRoots(socket)).get(name);
+  if (!found) throw new Error("the image is not on this node");
+  return { ...found, size: bytesOf(containerdBlobs(containerdDir).path(found.digest)) };
 }

@@ -2,7 +2,6 @@
  * Lists, unmounts and deletes a node's local volumes when its Trivet data is removed from the host, as by `trivet
  * reset`.
  */
-import { basename } from "node:path";
 import type { Logger } from "#lib/base/ports.ts";
 import { canonicalPath } from "#lib/host/paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
@@ -15,27 +14,22 @@ import { VolumeRecords } from "./volume-records.ts";
 import type { Volume } from "./volume-records.ts";
 import { VolumeStore } from "./store.ts";
 
-/**
- * Returns one line per volume and snapshot, with its owner and the effect that removing the node has on it. A volume in
- * the trash needs no confirmation, so it is not among those that "would be deleted".
- */
+/** Returns one line per volume and snapshot, with its owner and the effect that removing the node has on it. */
 export async function describeVolumeRemoval(
   dataDir: string,
-  effect: "would be deleted" | "is deleted" | "is kept" = "would be deleted",
+  effect: "is deleted" | "is kept",
 ): Promise<string[]> {
   const store = storeOf(dataDir);
   await store.trash.load();
-  const isListed = (id: string): boolean => effect !== "would be deleted" || !store.trash.has(id);
-  const volumes = (await store.list()).filter(({ id }) => isListed(id));
-  const volumeLines = volumes.map((volume) => {
+  const volumeLines = (await store.list()).map((volume) => {
     const description = `${volume.isSnapshot ? "snapshot" : "volume of PVC"} ${volume.owner} (${formatVolumeSize(volume.sizeBytes)})`;
     if (store.trash.has(volume.id)) return `trashed ${description} ${effect}`;
     return `${description} ${isInDataDir(dataDir, volume) ? effect : `stays in ${volume.volumeGroup ? volume.location : volume.directory}`}`;
   });
   const records = new VolumeRecords(nodePaths(dataDir).storage);
-  const missingDiskLines = (await records.absent())
-    .filter((path) => isListed(basename(path)))
-    .map((path) => `${path} stays on its disk, which is not mounted`);
+  const missingDiskLines = (await records.absent()).map(
+    (path) => `${path} stays on its disk, which is not mounted`,
+  );
   const unreadableLines = (await records.scan()).unreadable.map(
     ({ directory, error }) => `${directory} holds a volume or snapshot of unknown owner: ${error.message}`,
   );
@@ -64,7 +58,8 @@ export async function deleteVolumes(dataDir: string): Promise<void> {
   );
 }
 
-function isInDataDir(dataDir: string, { directory, volumeGroup }: Volume): boolean {
+/** Removing the node deletes only these volumes. */
+export function isInDataDir(dataDir: string, { directory, volumeGroup }: Volume): boolean {
   const { storage } = nodePaths(dataDir);
   return (
     volumeGroup === undefined &&

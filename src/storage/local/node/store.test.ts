@@ -160,8 +160,8 @@ test("removing a node lists its volumes, and keeps those on other disks", async 
   fs.mkdirSync(disk);
   await store.create(outside);
   await store.create(newVolume("inside", 1, { placement: unenforced }));
-  assert.deepEqual(await describeVolumeRemoval(root), [
-    "volume of PVC shop/inside (1Mi) would be deleted",
+  assert.deepEqual(await describeVolumeRemoval(root, "is deleted"), [
+    "volume of PVC shop/inside (1Mi) is deleted",
     `volume of PVC shop/outside (1Mi) stays in ${disk}/outside`,
   ]);
   await deleteVolumes(root);
@@ -187,7 +187,7 @@ test("a volume whose disk is not mounted can be closed, and is not treated as re
       /disk\/one does not exist: mount its disk, or remove the symlink .*storage\/one/,
     );
   await store.close("one");
-  assert.deepEqual(await describeVolumeRemoval(root), [
+  assert.deepEqual(await describeVolumeRemoval(root, "is deleted"), [
     `${disk}/one stays on its disk, which is not mounted`,
   ]);
   fs.renameSync(`${disk}.away`, disk);
@@ -206,7 +206,7 @@ test("a volume with an unreadable record is listed and kept, and its space is no
     await assert.rejects((await start()).remove("one"));
     await assert.rejects(store.capacity(plain), /failed to compute the free capacity: .*one\/volume.json is/);
     assert.match(
-      (await describeVolumeRemoval(root)).join(),
+      (await describeVolumeRemoval(root, "is deleted")).join(),
       /one holds a volume or snapshot of unknown owner/,
     );
     assert.ok(fs.existsSync(location));

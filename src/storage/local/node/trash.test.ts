@@ -104,9 +104,8 @@ test("a volume on an unmounted disk is not reported, and expires once the disk i
   assert.deepEqual(files(), []);
 });
 
-test("the trash does not keep a node from leaving, and a reset empties it on every disk", async (t) => {
+test("a reset empties the trash on every disk", async (t) => {
   const { root, files } = await setUp(t);
-  assert.deepEqual(await describeVolumeRemoval(root), []);
   assert.deepEqual(await describeVolumeRemoval(root, "is deleted"), [
     "trashed volume of PVC shop/data (1Mi) is deleted",
   ]);

@@ -23,7 +23,7 @@ import { requestMove } from "./move.ts";
 import { promoteStaleCopy } from "./promote.ts";
 import { checkConversion, convertToFirstCopy } from "./replicate.ts";
 import { removeCopies } from "./end-replication.ts";
-import { findLastCopies } from "./last-copies.ts";
+import { findLastReplicas } from "./last-copies.ts";
 
 const progress = { timeoutMs: 60_000, report() {} };
 
@@ -98,7 +98,7 @@ test("after a restore, a silent node counts as the last copy, and promote can gi
   cluster.node("n2").isUp = false;
   cluster.datastoreId = "restored";
   await cluster.waitForState(id, /^Verifying n1,n2: .*, and node "n2" must/);
-  assert.equal((await findLastCopies(client, "n2")).length, 1);
+  assert.equal((await findLastReplicas(client, "n2")).length, 1);
   await assert.rejects(
     promoteStaleCopy(client, volume, "n1", () => assert.fail()),
     /has yet to report/,
@@ -205,12 +205,12 @@ test("the node with the last current copy can be neither drained nor removed", a
     code: 429,
     message: /last current copy of PVC default\/data .*"n2" is not ready/,
   });
-  assert.match((await findLastCopies(client, "n1")).join(), /PVC default\/data/);
-  assert.deepEqual(await findLastCopies(client, "n2"), []);
+  assert.match((await findLastReplicas(client, "n1")).join(), /PVC default\/data/);
+  assert.deepEqual(await findLastReplicas(client, "n2"), []);
   await cluster.setPower("n2", true);
   await cluster.waitForState(id, /^Healthy n1,n2/);
   await evict();
-  assert.deepEqual(await findLastCopies(client, "n1"), []);
+  assert.deepEqual(await findLastReplicas(client, "n1"), []);
   await outdateSecondary();
   await cluster.delete(nodes, "n2");
   await evict();

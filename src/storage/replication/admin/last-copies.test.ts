@@ -8,7 +8,7 @@ import { temporaryDirectory } from "#lib/testing/temporary-directory.test-suppor
 import { copyFilesOf } from "#storage/local/node/image-files.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { writeCopyFile } from "../node/copy-files.ts";
-import { findOwnLastCopies, guardLastCopies } from "./last-copies.ts";
+import { findOwnLastReplicas, readOwnLastReplicas } from "./last-copies.ts";
 
 test("without the cluster, only a copy that is known to be stale may be deleted", async (t) => {
   const dataDir = temporaryDirectory(t);
@@ -21,10 +21,8 @@ test("without the cluster, only a copy that is known to be stale may be deleted"
   const placement = { enforcement: "none", fsType: "ext4", overcommit: 1 } as const;
   await store.create({ id: "a", owner: "shop/data", placement, sizeBytes: 1, isBlock: false });
   const volume = await store.get("a");
-  const warnings: string[] = [];
-  const guard = (mayDiscard: boolean) =>
-    guardLastCopies(dataDir, undefined, { mayDiscard, warn: (text) => warnings.push(text) });
-  await guard(false);
+  const describe = async () => (await readOwnLastReplicas(dataDir, assert.fail)).join();
+  assert.equal(await describe(), "");
 
   for (const [current, sync, count] of [
     [["n1"], "none", 1],
@@ -35,13 +33,12 @@ test("without the cluster, only a copy that is known to be stale may be deleted"
     const known = { epoch: 1, primary: current[0], current: [...current] };
     await writeCopyFile(volume, { secret: "", known, sync, isAbandoned: false });
     assert.equal(
-      (await findOwnLastCopies(dataDir, "n1", undefined)).length,
+      (await findOwnLastReplicas(dataDir, "n1", undefined)).length,
       count,
       `${current.join()} ${sync}`,
     );
   }
-  await guard(true);
-  assert.match(warnings.join(), /lose all data.*shop\/data/s);
+  assert.match(await describe(), /shop\/data/);
   writeFileSync(copyFilesOf(volume).state, "{");
-  await assert.rejects(guard(false), /--discard-last-copy.*copy.json/s);
+  assert.match(await describe(), /copy.json/);
 });

@@ -1,4 +1,4 @@
-/** Keeps `leave`, `remove-node` and `reset` from taking away a volume's last current copy. */
+/** Finds the replicated volumes whose last current copy a node's removal would take away. */
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { listReplicatedVolumes } from "#kube/client/replicated-volumes.ts";
@@ -7,44 +7,15 @@ import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts"
 import { describeReplication } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Client } from "#kube/client/types.ts";
 import { readIdentity } from "#cluster/state/identity.ts";
-import { withAdminClient, withClient } from "#ops/admin-client/node-access.ts";
+import { withClient } from "#ops/admin-client/node-access.ts";
 import { listCopyIds } from "#cluster/state/volume-copies.ts";
 import { VolumeRecords } from "#storage/local/node/volume-records.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
 import { readCopyFile } from "../node/copy-files.ts";
 import { listReadyNodes } from "./claims.ts";
 
-interface LastCopyPolicy {
-  /** Set by --discard-last-copy. */
-  mayDiscard: boolean;
-  /** Receives what is discarded. */
-  warn: (text: string) => void;
-}
-
-/** With `node`, it runs on a control-plane node, and rejects if the volumes cannot be read. */
-export async function guardLastCopies(
-  dataDir: string,
-  node: string | undefined,
-  { mayDiscard, warn }: LastCopyPolicy,
-): Promise<void> {
-  const volumes =
-    node === undefined
-      ? await readOwnLastCopies(dataDir, warn)
-      : await withAdminClient(dataDir, (client) => findLastCopies(client, node)).catch((cause: unknown) => {
-          const failure = `failed to check the replicated volumes of node "${node}"`;
-          throw new Error(`${failure}: ${errorMessage(cause)}`, { cause });
-        });
-  if (volumes.length === 0) return;
-  const list = volumes.map((line) => `\n  ${line}`).join("");
-  if (!mayDiscard)
-    throw new Error(
-      `the node may have the last current copy of these replicated volumes: wait until they are Healthy, or add --discard-last-copy to lose all data that only this node has${list}`,
-    );
-  warn(`warning: these replicated volumes lose all data that only this node has:${list}`);
-}
-
 /** Describes each volume that depends on the node. */
-export async function findLastCopies(client: Client, node: string): Promise<string[]> {
+export async function findLastReplicas(client: Client, node: string): Promise<string[]> {
   const volumes = await listReplicatedVolumes(client, {});
   if (volumes.length === 0) return [];
   const ready = (await listReadyNodes(client)).map(keyOf);
@@ -52,7 +23,8 @@ export async function findLastCopies(client: Client, node: string): Promise<stri
   return volumes.filter((each) => hasLastCopy(each, node, isNodeReady)).map(describeReplication);
 }
 
-async function readOwnLastCopies(dataDir: string, warn: LastCopyPolicy["warn"]): Promise<string[]> {
+/** Needs no cluster. */
+export async function readOwnLastReplicas(dataDir: string, warn: (text: string) => void): Promise<string[]> {
   if (listCopyIds(dataDir).length === 0) return [];
   const identity = await Promise.try(readIdentity, dataDir).catch(() => undefined);
   const listing =
@@ -62,11 +34,11 @@ async function readOwnLastCopies(dataDir: string, warn: LastCopyPolicy["warn"]):
     warn(`failed to read the replicated volumes from the cluster: ${errorMessage(error)}`);
     return undefined;
   });
-  return findOwnLastCopies(dataDir, identity?.name, volumes);
+  return findOwnLastReplicas(dataDir, identity?.name, volumes);
 }
 
 /** Describes each volume that may depend on this node. `node` and `volumes` are undefined if they are unreadable. */
-export async function findOwnLastCopies(
+export async function findOwnLastReplicas(
   dataDir: string,
   node: string | undefined,
   volumes: readonly ReplicatedVolume[] | undefined,
