@@ -19,8 +19,9 @@ import { dataOf, Inventory, nameOf } from "#migration/plan/inventory.ts";
 import { webhooksOf } from "#migration/plan/order.ts";
 import { migratedPods } from "#migration/plan/selection.ts";
 import type { ClusterSnapshot } from "#migration/plan/snapshot.ts";
+import { claimOf, directoryOf } from "#migration/plan/volumes.ts";
 import { valueAt } from "#ops/undo/plan/content.ts";
-import { specOf } from "#ops/undo/plan/data-graph.ts";
+import { isRetained, specOf } from "#ops/undo/plan/data-graph.ts";
 import { idOf, isControlled, ownersOf, typeOf } from "#ops/undo/plan/identity.ts";
 import { isFinishedPod } from "#ops/undo/plan/special-kinds.ts";
 
@@ -29,11 +30,15 @@ export const barrierName = "stopped-by-migration.trivet.dev";
 /** On the barrier and on saved pods. The value is the ID of the migration. */
 export const migrationLabel = "trivet.dev/migration";
 export const suspendedAnnotation = "trivet.dev/suspended-by-migration";
+/** The value is the reclaim policy that the volume had. */
+export const retainedAnnotation = "trivet.dev/retained-by-migration";
 export const fieldManager = "trivet-migrate-pause";
 
 export interface PausePlan {
   /** A Job would count a deleted pod as a failure, and a CronJob would pile up Jobs. */
   suspend: KubeObject[];
+  /** The volumes that Trivet shares with the source, where deleting their PVCs would erase the data. */
+  retain: KubeObject[];
   /** The pods that no controller would recreate. */
   save: KubeObject[];
   /** The UIDs of the distribution's own pods, which keep running. Every other pod stops. */
@@ -63,6 +68,7 @@ export function planPause(snapshot: ClusterSnapshot): PausePlan {
     suspend: [...source.list("CronJob.batch"), ...new Set(jobs)].filter(
       (each) => valueAt(each, ["spec", "suspend"]) !== true,
     ),
+    retain: source.list("PersistentVolume").filter((volume) => mustBeRetained(volume, source)),
     save: stopping.filter((pod) => !isControlled(pod) && pod.metadata.deletionTimestamp === undefined),
     spared: uids(source.list("Pod").filter((pod) => !mustStop(pod))),
     first: new Map(
@@ -172,14 +178,29 @@ export function withoutPause(snapshot: ClusterSnapshot, earlierPods: readonly Ku
   const isBarrier = (object: KubeObject): boolean => idOf(object) === idOf(barrierOf(""));
   const objects = [
     ...earlierPods.filter(isControlled),
-    ...snapshot.objects.filter((each) => !isSavedPod(each) && !isBarrier(each)).map(withoutSuspension),
+    ...snapshot.objects
+      .filter((each) => !isSavedPod(each) && !isBarrier(each))
+      .map(withoutSuspension)
+      .map(withoutRetention),
     ...snapshot.objects.filter(isSavedPod).map(savedPodOf),
   ];
   return { ...snapshot, objects: [...new Map(objects.map((each) => [idOf(each), each])).values()] };
 }
 
 function withoutSuspension(object: KubeObject): KubeObject {
-  const { [suspendedAnnotation]: mark, ...annotations } = object.metadata.annotations ?? {};
+  return withoutChange(object, suspendedAnnotation, () => ({ suspend: false }));
+}
+
+function withoutRetention(object: KubeObject): KubeObject {
+  return withoutChange(object, retainedAnnotation, (policy) => ({ persistentVolumeReclaimPolicy: policy }));
+}
+
+function withoutChange(
+  object: KubeObject,
+  annotation: string,
+  formerSpec: (mark: string) => object,
+): KubeObject {
+  const { [annotation]: mark, ...annotations } = object.metadata.annotations ?? {};
   if (mark === undefined) return object;
   const managedFields = (object.metadata.managedFields ?? []).filter(
     ({ manager }) => manager !== fieldManager,
@@ -187,8 +208,15 @@ function withoutSuspension(object: KubeObject): KubeObject {
   return {
     ...object,
     metadata: { ...object.metadata, annotations, managedFields },
-    spec: { ...specOf<object>(object), suspend: false },
+    spec: { ...specOf<object>(object), ...formerSpec(mark) },
   };
+}
+
+/** A generic ephemeral volume is meant to go with its pod. */
+function mustBeRetained(volume: KubeObject, source: Inventory): boolean {
+  const claim = claimOf(volume, source);
+  const isEphemeral = claim !== undefined && ownersOf(claim).some(({ kind }) => kind === "Pod");
+  return claim !== undefined && !isEphemeral && !isRetained(volume) && directoryOf(volume) === undefined;
 }
 
 function hasClaim(pod: KubeObject): boolean {

@@ -8,6 +8,7 @@ import {
   cronJobs,
   daemonSets,
   jobs,
+  persistentVolumes,
   pods,
   replicaSets,
   replicationControllers,
@@ -27,6 +28,7 @@ import {
   isOwnedBy,
   mayBeRunning,
   migrationLabel,
+  retainedAnnotation,
   savedPodOf,
   savePod,
   suspendedAnnotation,
@@ -47,6 +49,9 @@ export async function stopApplications(
   await forEachConcurrently(plan.save, async (pod) => {
     await source.create(secrets, savePod(pod, migrationId)).catch(ignoreReasons("AlreadyExists"));
   });
+  await forEachConcurrently(plan.retain, (volume) =>
+    setReclaimPolicy(source, volume, "Retain", valueAt(volume, ["spec", "persistentVolumeReclaimPolicy"])),
+  );
   await forEachConcurrently(plan.suspend, (object) => setSuspended(source, object, true));
   if (plan.first.size > 0) {
     await stopPodsExcept(source, { has: (uid) => !plan.first.has(uid) }, options);
@@ -93,6 +98,12 @@ export async function resumeWorkloads(source: Client, options: WriteOptions): Pr
       for (const object of (await source.list<KubeObject>(resource)).items)
         if (object.metadata.annotations?.[suspendedAnnotation] !== undefined)
           blockers.push(await setSuspended(source, object, false).catch(describeRejection(object)));
+    for (const volume of (await source.list(persistentVolumes)).items) {
+      const policy = volume.metadata.annotations?.[retainedAnnotation];
+      // The former policy would erase a volume whose PVC has been deleted meanwhile.
+      if (policy !== undefined && volume.status.phase !== "Released")
+        blockers.push(await setReclaimPolicy(source, volume, policy, null).catch(describeRejection(volume)));
+    }
     for (const secret of (
       await source.list(secrets, { namespace: "kube-system", labelSelector: migrationLabel })
     ).items)
@@ -136,6 +147,21 @@ async function setSuspended(source: Client, { kind, metadata }: KubeObject, susp
         fieldManager,
       },
     )
+    .catch(ignoreReasons("NotFound"));
+}
+
+async function setReclaimPolicy(
+  source: Client,
+  volume: KubeObject,
+  policy: string,
+  former: unknown,
+): Promise<void> {
+  const patch = {
+    metadata: { annotations: { [retainedAnnotation]: former } },
+    spec: { persistentVolumeReclaimPolicy: policy },
+  };
+  await source
+    .patch<KubeObject>(persistentVolumes, undefined, nameOf(volume), "merge", patch, { fieldManager })
     .catch(ignoreReasons("NotFound"));
 }
 

@@ -113,7 +113,7 @@ export function directoryOf(object: KubeObject): string | undefined {
   return isDirectory ? path : undefined;
 }
 
-function claimOf(volume: KubeObject, source: Inventory): KubeObject | undefined {
+export function claimOf(volume: KubeObject, source: Inventory): KubeObject | undefined {
   const { claimRef } = specOf<PersistentVolumeSpec>(volume);
   const claim = claimRef && source.get("PersistentVolumeClaim", claimRef.namespace, claimRef.name);
   return claim && (claimRef?.uid ?? claim.metadata.uid) === claim.metadata.uid ? claim : undefined;
@@ -254,7 +254,7 @@ function shareStorage(draft: Draft, { object, notes }: Copy): void {
     draft.report(
       [object],
       `The data of the CSI driver ${spec.csi.driver} is not copied.`,
-      "If the driver stores data on the source's nodes, use its own backup. Do not delete the PVCs on the source, which can erase the data.",
+      "If the driver stores data on the source's nodes, use its own backup.",
     );
   else if (!(spec.nfs ?? spec.iscsi ?? spec.fc))
     draft.report(
