@@ -128,11 +128,8 @@ export class Feed implements WatchHistory {
       else this.#onDisconnected();
       return;
     }
-    this.#fragments.push(...response.events);
-    if (response.fragment || this.#fragments.length === 0) return;
-    const wire = this.#fragments;
-    this.#fragments = [];
-    this.#publish(wire);
+    const wire = takeWholeRevisions(this.#fragments, response);
+    if (wire.length > 0) this.#publish(wire);
   }
 
   #publish(wire: WireEvent[]): void {
@@ -185,6 +182,22 @@ export class Feed implements WatchHistory {
     this.#connection.failOver();
     this.#timer = setTimeout(() => this.#open(), backoffMs({ initialMs: 50, maxMs: 1000 }, this.#retries++));
   }
+}
+
+/**
+ * Adds the response's events to `pending`, and removes and returns those whose revision is complete. etcd splits up to
+ * 1,000 revisions into fragments, which would be too large together.
+ */
+export function takeWholeRevisions(
+  pending: WireEvent[],
+  { events, fragment }: WireWatchResponse,
+): WireEvent[] {
+  pending.push(...events);
+  const last = pending.at(-1)?.kv.mod_revision;
+  return pending.splice(
+    0,
+    fragment ? pending.findIndex(({ kv }) => kv.mod_revision === last) : pending.length,
+  );
 }
 
 /** Builds the request to watch all keys under the prefix. */

@@ -9,7 +9,7 @@ import { compactedError } from "#lib/backend/transaction.ts";
 import type { EtcdConnection } from "./client-connection.ts";
 import { clientError } from "./client-errors.ts";
 import type { WireWatchResponse } from "./client-feed.ts";
-import { watchRequest } from "./client-feed.ts";
+import { takeWholeRevisions, watchRequest } from "./client-feed.ts";
 import type { KeySpace, WireEvent } from "./client-messages.ts";
 
 /**
@@ -29,7 +29,7 @@ export function watchFromHistory(
   let { upTo } = options;
   let joined: Watch | undefined;
   let ended = false;
-  let fragments: WireEvent[] = [];
+  const fragments: WireEvent[] = [];
   const stream = new AbortController();
   const end = (error: Error | undefined): void => {
     if (ended) return;
@@ -42,10 +42,8 @@ export function watchFromHistory(
       end(response.compact_revision === "0" ? new Error(response.cancel_reason) : compactedError());
       return;
     }
-    fragments.push(...response.events);
-    if (response.fragment || fragments.length === 0) return;
-    const wire = fragments;
-    fragments = [];
+    const wire = takeWholeRevisions(fragments, response);
+    if (wire.length === 0) return;
     const revision = Number(wire.at(-1)?.kv.mod_revision);
     const events = wire
       .filter(({ kv }) => keys.key(kv.key) !== undefined)
