@@ -57,12 +57,13 @@ export class EncryptedBackend implements Backend {
     return ordered.attach(
       this.#inner.watch(request, {
         onEvents: (events, revision) => {
-          let arePlain = true;
+          let [arePlain, sizeBytes] = [true, 0];
           for (const { kv, previous } of events) {
             if (kv.key.startsWith(keyringPrefix)) this.#keys.refreshInBackground();
+            sizeBytes += kv.value.length + (previous?.value.length ?? 0);
             arePlain &&= this.#isPlain(kv) && (previous === undefined || this.#isPlain(previous));
           }
-          ordered.add(arePlain ? events : this.#decrypter.decryptEvents(events), revision);
+          ordered.add(arePlain ? events : this.#decrypter.decryptEvents(events), revision, sizeBytes);
         },
         onEnd: (error) => ordered.end(error),
       }),

@@ -11,9 +11,9 @@ function blockedSink() {
   });
   const watch = sink.attach({ cancel: () => sink.end(undefined) });
   const { promise, resolve } = Promise.withResolvers<[]>();
-  sink.add([], 1);
-  sink.add(promise, 2);
-  sink.add([], 3);
+  sink.add([], 1, 0);
+  sink.add(promise, 2, 0);
+  sink.add([], 3, 0);
   return { seen, sink, watch, provideKey: () => (resolve([]), turn()) };
 }
 
@@ -27,10 +27,12 @@ test("later batches and the end of the watch wait for a batch that needs a key",
 });
 
 test("a cancelled watch ends immediately, and a backlogged watch ends with an error", async () => {
-  const [cancelled, backlogged] = [blockedSink(), blockedSink()];
+  const [cancelled, backlogged, large] = [blockedSink(), blockedSink(), blockedSink()];
   cancelled.watch.cancel();
-  for (let count = 0; count < 50_000; count++) backlogged.sink.add([], 4);
-  await Promise.all([cancelled.provideKey(), backlogged.provideKey()]);
+  for (let count = 0; count < 50_000; count++) backlogged.sink.add([], 4, 0);
+  for (let count = 0; count < 40; count++) large.sink.add([], 4, 1 << 20);
+  await Promise.all([cancelled.provideKey(), backlogged.provideKey(), large.provideKey()]);
+  assert.deepEqual(large.seen, backlogged.seen);
   assert.deepEqual(
     [cancelled.seen, backlogged.seen],
     [

@@ -5,12 +5,14 @@ import { StatusError } from "#lib/base/errors.ts";
 type Events = readonly WatchEvent[];
 
 const maxPendingBatches = 50_000;
+const maxPendingBytes = 32 << 20;
 
 export class OrderedSink {
   readonly #sink: WatchSink;
   #source: Watch | undefined;
   #tail: Promise<void> | undefined;
   #pendingCount = 0;
+  #pendingBytes = 0;
   #hasEnded = false;
 
   constructor(sink: WatchSink) {
@@ -24,15 +26,17 @@ export class OrderedSink {
   }
 
   /** `events` must not reject. */
-  add(events: Events | Promise<Events>, revision: number): void {
+  add(events: Events | Promise<Events>, revision: number, sizeBytes: number): void {
     if (this.#hasEnded) return;
     if (this.#pendingCount === 0 && !(events instanceof Promise))
       return this.#sink.onEvents(events, revision);
-    if (++this.#pendingCount > maxPendingBatches)
+    if (++this.#pendingCount > maxPendingBatches || this.#pendingBytes > maxPendingBytes)
       return this.#abort(
         new StatusError("ServiceUnavailable", "too many watch events are waiting for a decryption key"),
       );
+    this.#pendingBytes += sizeBytes;
     this.#tail = Promise.all([events, this.#tail]).then(([ready]) => {
+      this.#pendingBytes -= sizeBytes;
       if (--this.#pendingCount === 0) this.#tail = undefined;
       if (!this.#hasEnded) this.#sink.onEvents(ready, revision);
     });

@@ -3,12 +3,17 @@ import type { Backend, KeyValue } from "#lib/backend/backend.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
 import { objectsPrefix } from "./transformer.ts";
 
-/** Pages are small, because an object can exceed a megabyte. */
+/** One request rewrites a page, so this bounds its time. */
 const pageKeys = 100;
 
 /** `next` is the first key of the next page, if there is one. */
 export async function storedPage(stored: Backend, from: string): Promise<{ kvs: KeyValue[]; next?: string }> {
-  const { kvs, more } = await stored.range({ key: from, end: prefixEnd(objectsPrefix), limit: pageKeys });
+  const { kvs, more } = await stored.range({
+    key: from,
+    end: prefixEnd(objectsPrefix),
+    limit: pageKeys,
+    paged: true,
+  });
   return more ? { kvs, next: `${kvs.at(-1)!.key}\0` } : { kvs };
 }
 

@@ -4,6 +4,7 @@
  */
 import type { Backend, KeyValue } from "#lib/backend/backend.ts";
 import { prefixEnd } from "#lib/backend/key-range.ts";
+import { readPages } from "#lib/backend/pages.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { parseObject } from "./journal/record.ts";
 import { DataGraph, policyFieldOf, representsData, statefulSetType, withSpec } from "./plan/data-graph.ts";
@@ -11,7 +12,6 @@ import { guardRestore } from "./plan/data-guard.ts";
 import { crdType, titleOf, typeOf } from "./plan/identity.ts";
 
 const root = "/registry/";
-const pageSize = 200;
 
 /** Returns the objects that it set to Retain. It is idempotent, and must finish before the controllers start. */
 export async function retainRestoredData(
@@ -32,12 +32,7 @@ export async function retainRestoredData(
 }
 
 async function* storedValues(backend: Backend): AsyncIterable<KeyValue> {
-  for (let key = root; ;) {
-    const { kvs, more } = await backend.range({ key, end: prefixEnd(root), limit: pageSize });
-    yield* kvs;
-    if (!more) return;
-    key = `${kvs.at(-1)!.key}\0`;
-  }
+  for await (const { kvs } of readPages(backend, { key: root, end: prefixEnd(root) })) yield* kvs;
 }
 
 /** Drops the fields that do not affect cascading deletion, to avoid holding the whole datastore in memory. */
