@@ -11,6 +11,7 @@ import { matchesLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { describeKind } from "#kube/patch/apply/validate-typed.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
 import { objectKey } from "#apiserver/registry/registry.ts";
 import type { Resource, ResourceRegistry, StoredResource } from "#apiserver/registry/registry.ts";
 import type { MatchResources, ParamRef } from "#kube/kinds/types/admissionregistration-v1.d.ts";
@@ -81,7 +82,7 @@ export class BoundPolicies<P extends Policy, B extends PolicyBinding> {
       for (const binding of bindings) {
         const { matchResources, paramRef } = binding.spec;
         if (matchResources && matchedResource(registry, matchResources, request) === undefined) continue;
-        const found = source && paramRef ? await paramsOf(source, paramRef, request) : [undefined];
+        const found = source && paramRef ? await paramsOf(registry, source, paramRef, request) : [undefined];
         if (typeof found === "string")
           errors.push({ policy, binding, message: `failed to configure binding: ${found}` });
         else invocations.push(...found.map((params) => ({ policy, binding, resource, params })));
@@ -149,6 +150,7 @@ function matchedResource(
 
 /** Returns the parameter objects, or an error message if the reference cannot be resolved. */
 async function paramsOf(
+  { reader }: ResourceRegistry,
   { stored, namespaced, converted, conversion }: Resource,
   { name = "", namespace: refNamespace = "", selector = {}, parameterNotFoundAction }: ParamRef,
   request: AdmissionRequest,
@@ -159,10 +161,14 @@ async function paramsOf(
   if (namespaced && namespace === "")
     return "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources";
   const entries =
-    name === "" ? stored?.cache.list(namespace) : [stored?.cache.get(objectKey(stored, namespace, name))];
-  const found = (entries ?? [])
-    .flatMap((entry) => entry?.decode() ?? [])
-    .filter(({ metadata }) => matchesLabelSelector(selector, metadata.labels ?? {}));
+    name === "" ? stored?.cache.scan(namespace) : [stored?.cache.find(objectKey(stored, namespace, name))];
+  const matches = (entry: ListedEntry | undefined): entry is ListedEntry =>
+    entry !== undefined && matchesLabelSelector(selector, entry.labels ?? {});
+  const found: KubeObject[] = [];
+  for (const listed of (entries ?? []).filter(matches)) {
+    const entry = await reader.readLatest(stored!.cache, listed);
+    if (matches(entry)) found.push(entry.decode());
+  }
   if (found.length === 0 && parameterNotFoundAction === "Deny")
     return "no params found for policy binding with `Deny` parameterNotFoundAction";
   return Promise.all(

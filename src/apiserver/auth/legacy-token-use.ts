@@ -27,9 +27,9 @@ export class LegacyTokenTracker {
     const { registry, clock, logger } = this.#options;
     const stored = storedOf(registry.builtIn("", "secrets"));
     const key = objectKey(stored, namespace, name);
-    const secret = stored.cache.get(key)?.decode();
-    if (secret?.["type"] !== "kubernetes.io/service-account-token") return true;
-    const labels = secret.metadata.labels ?? {};
+    const secret = stored.cache.find(key);
+    if (secret?.field("type") !== "kubernetes.io/service-account-token") return true;
+    const labels = secret.labels ?? {};
     if ((labels[invalidSinceLabel] ?? "") !== "") return false;
     const today = dayOf(clock.nowMs());
     if (labels[lastUsedLabel] !== today && !this.#pending.has(key)) {

@@ -8,7 +8,8 @@ import type * as Jose from "jose";
 import { Credential } from "#lib/base/credential.ts";
 import type { HttpUser } from "#lib/base/http.ts";
 import type { Clock, Random } from "#lib/base/ports.ts";
-import { cachedObject } from "#apiserver/registry/stored.ts";
+import { objectKey } from "#apiserver/registry/registry.ts";
+import { storedOf } from "#apiserver/registry/stored.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { newUid } from "#lib/base/uid.ts";
 import type { TokenResult } from "./authenticate.ts";
@@ -244,7 +245,11 @@ export class ServiceAccountTokens {
   }
 
   #uidOf(plural: string, namespace: string, name: string): string | undefined {
-    const metadata = cachedObject(this.#registry, "", plural, namespace, name)?.metadata;
+    const resource = this.#registry.builtIn("", plural);
+    const stored = storedOf(resource);
+    const metadata = stored.cache.find(
+      objectKey(stored, resource.namespaced ? namespace : "", name),
+    )?.summary;
     if (metadata === undefined) return undefined;
     const deletedMs =
       metadata.deletionTimestamp === undefined ? undefined : Date.parse(metadata.deletionTimestamp);

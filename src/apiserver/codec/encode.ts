@@ -12,9 +12,10 @@ import type { Resource } from "#apiserver/registry/registry.ts";
 import { badRequest, notImplementedError } from "#lib/base/status.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import { residentOf } from "#apiserver/registry/cache/evictable-entry.ts";
 import { shouldStream, listBody, StreamedList } from "./list-body.ts";
 import { encodeListChunks } from "./list-chunks.ts";
-import { entryBytes, entryObject } from "#apiserver/registry/served-entry.ts";
+import { entryBytes, entryMetadata, entryObject } from "#apiserver/registry/served-entry.ts";
 import type { Representation } from "./negotiate.ts";
 import { encodeProtobuf } from "./protobuf-object.ts";
 import { partialMetadata, plainTableKind, rowOf, tableHead, tableOf } from "./table.ts";
@@ -61,22 +62,23 @@ function encodeList(
   representation: Representation,
   context: EncodeContext,
 ): HttpResponse {
-  const { entries } = list;
+  const { entries, load } = list;
   const metadata = listMetadata(list);
   if (representation.as === undefined && isCompactJson(representation)) {
     const text = JSON.stringify(listHead(resource, metadata)).slice(0, -1);
-    const body = listBody(`${text},"items":[`, resource, entries);
+    const body = listBody(`${text},"items":[`, resource, list);
     return { status: 200, headers: { "content-type": jsonType }, body };
   }
   const shape = shapeOf(resource, metadata, representation, context);
+  const toObject = representation.as?.kind === "PartialObjectMetadataList" ? entryMetadata : entryObject;
   if (shouldStream(entries)) {
-    const toItem = (entry: Entry): unknown => shape.item(entryObject(resource, entry));
+    const toItem = (entry: Entry): unknown => shape.item(toObject(resource, entry));
     const body = new StreamedList(
-      encodeListChunks({ ...shape, entries, toItem }, representation, context.clock),
+      encodeListChunks({ ...shape, entries, load, toItem }, representation, context.clock),
     );
     return { status: 200, headers: { "content-type": contentTypeOf(representation) }, body };
   }
-  const objects = entries.map((entry) => entryObject(resource, entry));
+  const objects = entries.map((entry) => toObject(resource, residentOf(entry)));
   return encodeResponse(200, shape.build(objects), representation);
 }
 

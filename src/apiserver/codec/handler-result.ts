@@ -6,6 +6,8 @@ import type { HttpResponse } from "#lib/base/http.ts";
 import type { Column } from "#kube/kinds/kind.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { LoadEntries } from "#apiserver/registry/versions.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 
 export type HandlerResult =
@@ -24,7 +26,9 @@ export type HandlerResult =
   | { type: "raw"; response: HttpResponse };
 
 export interface ListPage {
-  entries: readonly Entry[];
+  /** A list that is not streamed (`shouldStream`) must have its values, in the served version. */
+  entries: readonly ListedEntry[];
+  load: LoadEntries;
   resourceVersion: string;
   continue: string | undefined;
   remainingItemCount: number | undefined;
@@ -34,7 +38,7 @@ export function rawResult(response: HttpResponse): HandlerResult {
   return { type: "raw", response };
 }
 
-/** Converts a stored entry to the served API version before encoding. Lists are already converted. */
+/** Converts a stored entry to the served API version before encoding. Lists are converted by their `load`. */
 export async function toServedResult(result: HandlerResult): Promise<HandlerResult> {
   if (result.type !== "entry" || result.resource.converted === undefined) return result;
   const [entry] = await result.resource.converted.convert([result.entry]);

@@ -1,17 +1,23 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import { Entry } from "#apiserver/registry/cache/entry.ts";
+import type { ObjectCodec } from "#apiserver/registry/cache/entry.ts";
+import { residentOf } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { LoadEntries } from "#apiserver/registry/versions.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 import { listBody, StreamedList } from "./list-body.ts";
 
 const resource = { custom: false, conversion: undefined } as Resource;
 const head = (revision: number): string => `{"metadata":{"resourceVersion":"${revision}"},"items":[`;
-const entries = (count: number, sizeBytes: number): Entry[] =>
-  Array.from(
-    { length: count },
-    (_, index) =>
-      ({ item: Buffer.from(JSON.stringify({ index, filler: "x".repeat(sizeBytes) })) }) as unknown as Entry,
-  );
+const load: LoadEntries = async (batch) => batch.map(residentOf);
+
+function entries(count: number, sizeBytes: number) {
+  const all = Array.from({ length: count }, (_, index) => {
+    const item = Buffer.from(JSON.stringify({ index, filler: "x".repeat(sizeBytes) }));
+    return new Entry({} as ObjectCodec, { key: "", namespace: "", name: "" }, item, 1);
+  });
+  return { entries: all, load };
+}
 
 async function next(body: AsyncIterator<Uint8Array>, count: number): Promise<Uint8Array[]> {
   const chunks: Uint8Array[] = [];
@@ -46,7 +52,7 @@ test("concurrent readers of a long list share the item chunks but have separate 
     [...early, ...(await next(ahead, Infinity))],
     [...slow, ...(await next(behind, Infinity))],
   ];
-  const indexes = all.map((_, index) => index);
+  const indexes = all.entries.map((_, index) => index);
   assert.deepEqual(
     parse(left).items.map(({ index }) => index),
     indexes,

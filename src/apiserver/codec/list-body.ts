@@ -5,13 +5,21 @@
  */
 import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import {
+  batchBytes,
+  endOfBatch,
+  exceedsBytes,
+  residentOf,
+} from "#apiserver/registry/cache/evictable-entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { LoadEntries } from "#apiserver/registry/versions.ts";
+import type { ListPage } from "./handler-result.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 import { entryBytes, entryObject } from "#apiserver/registry/served-entry.ts";
 
 /** Larger lists are streamed. */
 const maxBufferedBytes = 128 * 1024;
 const firstChunkBytes = 64 * 1024;
-const maxChunkBytes = 512 * 1024;
 const comma = Buffer.from(",");
 const endOfList = Buffer.from("]}\n");
 
@@ -40,31 +48,34 @@ export class StreamedList implements AsyncIterable<Uint8Array> {
 }
 
 /** `head` is the text of the list up to its first item. */
-export function listBody(head: string, resource: Resource, entries: readonly Entry[]): Buffer | StreamedList {
-  if (shouldStream(entries)) return new StreamedList(storedChunks(head, sharedChunks(resource, entries)));
-  const { parts } = collectItems(resource, entries, 0, Infinity);
-  return Buffer.concat([Buffer.from(head), ...parts, endOfList]);
+export function listBody(
+  head: string,
+  resource: Resource,
+  { entries, load }: Pick<ListPage, "entries" | "load">,
+): Buffer | StreamedList {
+  if (shouldStream(entries))
+    return new StreamedList(storedChunks(head, sharedChunks(resource, entries), load));
+  return Buffer.concat([Buffer.from(head), ...itemParts(resource, entries.map(residentOf), true), endOfList]);
 }
 
-async function* storedChunks(head: string, items: ItemChunks): AsyncGenerator<Uint8Array> {
+async function* storedChunks(head: string, items: ItemChunks, load: LoadEntries): AsyncGenerator<Uint8Array> {
   yield Buffer.from(head);
   for (let number = 0; ; number++) {
-    const chunk = items.at(number);
+    const chunk = await items.at(number, load);
     if (chunk === undefined) break;
     yield chunk;
   }
   yield endOfList;
 }
 
-export function shouldStream(entries: readonly Entry[]): boolean {
-  let sizeBytes = 0;
-  return entries.some((entry) => (sizeBytes += entry.item.length) > maxBufferedBytes);
+export function shouldStream(entries: readonly ListedEntry[]): boolean {
+  return exceedsBytes(entries, maxBufferedBytes);
 }
 
 /** Keyed by cache snapshot, so that clients that request the same list concurrently share its chunks. */
-const chunks = new WeakMap<readonly Entry[], ItemChunks>();
+const chunks = new WeakMap<readonly ListedEntry[], ItemChunks>();
 
-function sharedChunks(resource: Resource, entries: readonly Entry[]): ItemChunks {
+function sharedChunks(resource: Resource, entries: readonly ListedEntry[]): ItemChunks {
   const cached = chunks.get(entries);
   if (cached?.resource === resource) return cached;
   const created = new ItemChunks(resource, entries);
@@ -77,49 +88,41 @@ function sharedChunks(resource: Resource, entries: readonly Entry[]): ItemChunks
  */
 class ItemChunks {
   readonly resource: Resource;
-  readonly #entries: readonly Entry[];
+  readonly #entries: readonly ListedEntry[];
   /** The index of the first entry of each chunk that has been reached so far. */
   readonly #starts = [0];
   readonly #cached: WeakRef<Buffer>[] = [];
 
-  constructor(resource: Resource, entries: readonly Entry[]) {
+  constructor(resource: Resource, entries: readonly ListedEntry[]) {
     this.resource = resource;
     this.#entries = entries;
   }
 
   /** Returns undefined after the last chunk. Chunks must be requested in order. */
-  at(number: number): Buffer | undefined {
+  async at(number: number, load: LoadEntries): Promise<Buffer | undefined> {
     const start = this.#starts[number] ?? this.#entries.length;
     if (start === this.#entries.length) return undefined;
     const cached = this.#cached[number]?.deref();
     if (cached !== undefined) return cached;
-    const limitBytes = Math.min(firstChunkBytes * 4 ** number, maxChunkBytes);
-    const { parts, end } = collectItems(this.resource, this.#entries, start, limitBytes);
-    const chunk = Buffer.concat(parts);
+    const end = endOfBatch(this.#entries, start, Math.min(firstChunkBytes * 4 ** number, batchBytes));
     this.#starts[number + 1] = end;
+    const values = await load(this.#entries.slice(start, end));
+    const chunk =
+      this.#cached[number]?.deref() ?? Buffer.concat(itemParts(this.resource, values, start === 0));
     this.#cached[number] = new WeakRef(chunk);
     return chunk;
   }
 }
 
-/** Collects items from `start` until they reach `limitBytes`. `end` is the index of the next item. */
-function collectItems(
-  resource: Resource,
-  entries: readonly Entry[],
-  start: number,
-  limitBytes: number,
-): { parts: Buffer[]; end: number } {
+function itemParts(resource: Resource, entries: readonly Entry[], startsList: boolean): Buffer[] {
   const parts: Buffer[] = [];
-  let sizeBytes = 0;
-  let index = start;
-  for (; index < entries.length && sizeBytes < limitBytes; index++) {
-    const item = itemOf(resource, entries[index] as Entry);
+  for (const entry of entries) {
+    const item = itemOf(resource, entry);
     collectAfterLargeValue(item.length);
-    if (index > 0) parts.push(comma);
+    if (parts.length > 0 || !startsList) parts.push(comma);
     parts.push(item);
-    sizeBytes += item.length;
   }
-  return { parts, end: index };
+  return parts;
 }
 
 /** Items of built-in kinds are written without kind and apiVersion. */

@@ -3,6 +3,7 @@ import { test } from "node:test";
 import type { Clock } from "#lib/base/ports.ts";
 import { configMap } from "#kube/kinds/core/config-map.ts";
 import { Entry, ObjectCodec } from "#apiserver/registry/cache/entry.ts";
+import { residentOf } from "#apiserver/registry/cache/evictable-entry.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 import type { ListPage } from "./handler-result.ts";
 import { encodeResult } from "./encode.ts";
@@ -19,7 +20,7 @@ const resource = {
 const clock = { monotonicMs: () => performance.now() } as Clock;
 const context = { query: new URLSearchParams(), nowMs: Date.UTC(2026, 0, 1), clock };
 
-function pageOf(count: number): ListPage {
+function pageOf(count: number, sizeBytes = 900): ListPage {
   const entries = Array.from({ length: count }, (_, index) => {
     const metadata = {
       name: `c-${index}`,
@@ -31,7 +32,7 @@ function pageOf(count: number): ListPage {
       kind: "ConfigMap",
       apiVersion: "v1",
       metadata,
-      data: { text: "two\nlines: of text\n", filler: "x".repeat(900) },
+      data: { text: "two\nlines: of text\n", filler: "x".repeat(sizeBytes) },
     };
     const value = codec.encode(object);
     const revision = index + 1;
@@ -41,7 +42,8 @@ function pageOf(count: number): ListPage {
       ...stored,
     });
   });
-  return { entries, resourceVersion: "12345", continue: undefined, remainingItemCount: undefined };
+  const load: ListPage["load"] = async (batch) => batch.map(residentOf);
+  return { entries, load, resourceVersion: "12345", continue: undefined, remainingItemCount: undefined };
 }
 
 const plain: Representation = { format: "json", pretty: false, as: undefined };
@@ -70,7 +72,7 @@ for (const [title, representation] of Object.entries(representations)) {
     assert.ok(body instanceof StreamedList);
     // A result of type "object" is never streamed, so it provides the expected bytes.
     const items = list.entries.map((entry) => {
-      const { kind: _kind, apiVersion: _apiVersion, ...rest } = entry.decode();
+      const { kind: _kind, apiVersion: _apiVersion, ...rest } = residentOf(entry).decode();
       return rest;
     });
     const object = { kind: "ConfigMapList", apiVersion: "v1", metadata: { resourceVersion: "12345" }, items };
@@ -81,6 +83,24 @@ for (const [title, representation] of Object.entries(representations)) {
     );
   });
 }
+
+test("a protobuf list that is too large to keep has the same bytes, and reads its last items twice", async () => {
+  const [large, small] = [pageOf(20, 900_000), pageOf(3)];
+  const entries = [...large.entries, ...small.entries];
+  let loaded = 0;
+  const load: ListPage["load"] = (batch) => ((loaded += batch.length), large.load(batch));
+  const protobuf: Representation = { ...plain, format: "protobuf" };
+  const { body } = encodeResult(
+    { type: "list", resource, list: { ...large, entries, load } },
+    protobuf,
+    context,
+  );
+  const items = entries.map((entry) => residentOf(entry).decode());
+  const object = { kind: "ConfigMapList", apiVersion: "v1", metadata: { resourceVersion: "12345" }, items };
+  const buffered = encodeResult({ type: "object", status: 200, resource, object }, protobuf, context);
+  assert.ok((await bytesOf(body as StreamedList)).equals(buffered.body as Uint8Array));
+  assert.equal(loaded, entries.length + 4);
+});
 
 test("encoding a long list yields to the event loop", async () => {
   let nowMs = 0;

@@ -68,11 +68,18 @@ export class ObjectStore {
   /** Returns the latest state, which reflects every acknowledged write. */
   async readNewest(location: ObjectLocation): Promise<Entry | undefined> {
     await this.#hub.waitForNewest();
-    return this.cached(location);
+    return this.read(location);
   }
 
-  cached(location: ObjectLocation): Entry | undefined {
-    return location.stored.cache.getServed(objectKey(location.stored, location.namespace, location.name));
+  /** Returns a state that is at least as new as the cache. Only an evicted value needs a promise. */
+  read({ stored, namespace, name }: ObjectLocation): Entry | undefined | Promise<Entry | undefined> {
+    const listed = stored.cache.findServed(objectKey(stored, namespace, name));
+    return listed && this.#hub.reader.readLatest(stored.cache, listed);
+  }
+
+  /** Returns undefined if the object is not in memory. Only `readNewest` can tell that it does not exist. */
+  cached({ stored, namespace, name }: ObjectLocation): Entry | undefined {
+    return stored.cache.findServed(objectKey(stored, namespace, name))?.resident;
   }
 
   /** Stores a new object. Throws AlreadyExists if the name is taken. */
@@ -115,7 +122,7 @@ export class ObjectStore {
     decide: (current: CurrentState | undefined) => Promise<UpdateDecision> | UpdateDecision,
   ): Promise<{ entry: Entry; deleted: boolean; created: boolean; revision: number }> {
     const key = objectKey(location.stored, location.namespace, location.name);
-    let current = location.stored.cache.get(key);
+    let current = location.stored.cache.find(key)?.resident;
     let isFresh = false;
     if (current === undefined) {
       current = await this.readNewest(location);
@@ -212,7 +219,7 @@ export class ObjectStore {
 
   /** Returns the entry for a committed write. The watch cache often has it before the write returns. */
   #writtenEntry(location: ObjectLocation, key: string, value: Buffer, revision: number): Entry {
-    const cached = location.stored.cache.get(key);
+    const cached = location.stored.cache.find(key)?.resident;
     return cached?.revision === revision ? cached : this.#entryOf(location, key, value, revision);
   }
 

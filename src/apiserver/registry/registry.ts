@@ -11,8 +11,10 @@ import type { Schema } from "#kube/kinds/schema.ts";
 import type { Compare, Operation } from "#lib/backend/backend.ts";
 import type { ConvertedEntries } from "./cache/converted-entries.ts";
 import { ObjectCodec } from "./cache/entry.ts";
+import type { EntryReader } from "./cache/entry-reader.ts";
 import type { ResourceCache } from "./cache/resource-cache.ts";
 import type { WatchHub } from "./cache/watch-hub.ts";
+import { evictableKeys } from "./evictable.ts";
 import type { GroupResource } from "#lib/base/status.ts";
 
 /** Converts between a served version and a different storage version. */
@@ -71,6 +73,10 @@ export class ResourceRegistry {
 
   constructor(hub: WatchHub) {
     this.#hub = hub;
+  }
+
+  get reader(): EntryReader {
+    return this.#hub.reader;
   }
 
   /** Returns the datastore key prefix of a resource, following upstream's etcd layout. */
@@ -183,7 +189,8 @@ export class ResourceRegistry {
     const existing = this.#stored.get(keyPrefix);
     if (existing !== undefined) return existing;
     const codec = customCodec ?? new ObjectCodec(kind);
-    const stored = { keyPrefix, codec, cache: this.#hub.addCache(codec, keyPrefix) };
+    const cache = this.#hub.addCache(codec, keyPrefix, evictableKeys(kind, custom));
+    const stored = { keyPrefix, codec, cache };
     this.#stored.set(keyPrefix, stored);
     return stored;
   }

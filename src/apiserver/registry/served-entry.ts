@@ -9,6 +9,13 @@ export function entryBytes(resource: Resource, entry: Entry, before = "", after 
   return Buffer.from(before + JSON.stringify(entryObject(resource, entry)) + after);
 }
 
+/** Returns an object that has at least the metadata. A conversion may move fields into annotations. */
+export function entryMetadata(resource: Resource, entry: Entry): KubeObject {
+  return resource.conversion === undefined
+    ? { metadata: entry.decodeMetadata() }
+    : entryObject(resource, entry);
+}
+
 /** Returns the object in the resource's version. The caller may modify it. */
 export function entryObject(resource: Resource, entry: Entry): KubeObject {
   const object = entry.decode();

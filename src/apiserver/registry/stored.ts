@@ -14,7 +14,7 @@ export function storageLocation(resource: Resource, namespace: string, name: str
   return { stored: storedOf(resource), groupResource: resource.groupResource, namespace, name };
 }
 
-/** Reads a built-in v1 object from its watch cache. `namespace` is ignored for a cluster-scoped resource. */
+/** Reads a built-in v1 object that is never evicted from its watch cache. `namespace` is ignored for a cluster-scoped resource. */
 export function cachedObject(
   registry: ResourceRegistry,
   group: string,

@@ -7,21 +7,29 @@ import { findSchema } from "#kube/kinds/schemas.ts";
 import type { Versions } from "#kube/patch/apply/managers.ts";
 import { cloneJson } from "#lib/base/json.ts";
 import type { Entry } from "./cache/entry.ts";
+import { areLoaded } from "./cache/entry-reader.ts";
+import type { EntryReader } from "./cache/entry-reader.ts";
+import type { ListedEntry } from "./cache/evictable-entry.ts";
+import { storedOf } from "./stored.ts";
 import type { Resource, ResourceRegistry } from "./registry.ts";
 import { entryObject } from "./served-entry.ts";
 import type { CurrentState } from "./object-store.ts";
 
 /** Prepares entries for encoding. A conversion webhook is called at most once for all of them. */
-export async function servedEntries(
-  resource: Resource,
-  entries: readonly Entry[],
-): Promise<readonly Entry[]> {
-  return resource.converted === undefined ? entries : resource.converted.convert(entries);
+export type LoadEntries = (entries: readonly ListedEntry[]) => Promise<readonly Entry[]>;
+
+/** Returns the function that reads and converts entries that were current at `revision`. */
+export function entryLoader(reader: EntryReader, resource: Resource, revision: number): LoadEntries {
+  const { cache } = storedOf(resource);
+  return async (entries) => {
+    const values = areLoaded(entries) ? entries : await reader.readAll(cache, entries, revision);
+    return resource.converted === undefined ? values : resource.converted.convert(values);
+  };
 }
 
 /** Returns the object in the resource's version. The caller may modify it. */
 export async function servedObject(resource: Resource, entry: Entry): Promise<KubeObject> {
-  const [served] = await servedEntries(resource, [entry]);
+  const [served] = (await resource.converted?.convert([entry])) ?? [];
   return entryObject(resource, served ?? entry);
 }
 

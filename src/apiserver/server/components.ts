@@ -42,7 +42,7 @@ export type Components = ReturnType<typeof createComponents>;
 /** `handler` is the server's own loopback client. It must not be called until this function has returned. */
 export function createComponents(options: ApiServerOptions, handler: HttpHandler) {
   const { backend, clock, random, logger } = options;
-  const hub = new WatchHub({ backend, clock, logger });
+  const hub = new WatchHub({ backend, clock, logger, cacheBytes: options.cacheBytes });
   const registry = new ResourceRegistry(hub);
   addKinds(registry, options.kinds, clock);
   const rbac = new RbacAuthorizer(registry);

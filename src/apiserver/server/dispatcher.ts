@@ -2,7 +2,7 @@
  * Takes a request through its steps: routing, authentication, authorization, flow control, the route's handler and
  * audit. Network requests, in-process requests and upgrades all take this one path.
  */
-import { Readable } from "node:stream";
+import { pipeline, Readable } from "node:stream";
 import { createGzip, gzip } from "node:zlib";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpRequest, HttpResponse, HttpUser } from "#lib/base/http.ts";
@@ -239,5 +239,7 @@ function gzipBytes(body: Uint8Array): Promise<Uint8Array> {
 }
 
 function gzipChunks(list: StreamedList): AsyncIterable<Uint8Array> {
-  return Readable.from(list, { objectMode: false, highWaterMark: 0 }).pipe(createGzip({ level: 1 }));
+  const source = Readable.from(list, { objectMode: false, highWaterMark: 0 });
+  // The list's error reaches the reader of the returned stream.
+  return pipeline(source, createGzip({ level: 1 }), () => undefined);
 }

@@ -86,6 +86,8 @@ export interface ApiServerOptions {
    * Default: upstream's 400 concurrent reads and 200 concurrent writes. The sum is the number of flow control seats.
    */
   maxInFlight?: { reading: number; writing: number };
+  /** The memory for the values of Secrets, ConfigMaps and custom resources. Default: 48 MiB. */
+  cacheBytes?: number;
   /** Whether FlowSchemas are enforced, unless the cluster's settings override it. Default: true. */
   enforcesFlowControl?: boolean;
   /** Whether Trivet runs the cluster's controllers, so that admission can count on them. Default: false. */

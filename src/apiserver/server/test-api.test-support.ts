@@ -91,7 +91,7 @@ export class TestApi {
   /** Reads the server's watch cache. */
   get(plural: string, name: string): KubeObject | undefined {
     const { keyPrefix, cache } = this.#stored(plural);
-    return cache.get(keyPrefix + name)?.decode();
+    return cache.find(keyPrefix + name)?.resident?.decode();
   }
 
   /** Ends all watches, as if the server had stopped. */

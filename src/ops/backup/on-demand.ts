@@ -38,9 +38,9 @@ export function startBackups(
       }));
   const { cache } = storedOf(api.registry.builtIn("", "secrets"));
   const key = `${cache.keyPrefix}${stateSecret.namespace}/${stateSecret.name}`;
-  const controller = async () => (cache.get(key) === undefined ? undefined : (await load()).controller);
+  const controller = async () => (cache.find(key) === undefined ? undefined : (await load()).controller);
   const loadIfConfigured = (): void => {
-    if (loading !== undefined || cache.get(key) === undefined) return;
+    if (loading !== undefined || cache.find(key) === undefined) return;
     load().catch((error: unknown) => {
       options.logger.error("failed to start scheduled backups", { error: String(error) });
     });

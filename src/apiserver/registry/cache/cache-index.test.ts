@@ -27,13 +27,13 @@ test("an index follows puts, deletions and a replaced cache", () => {
     () => cache,
     (entry) => [(entry.decode()["data"] as { v: string }).v],
   );
-  cache.replace([keyValue("a", 2, "x")], 2);
+  cache.replace([cache.createEntry(keyValue("a", 2, "x"), codec, true)], 2);
   assert.equal(index.has("x"), true);
   cache.apply({ type: "put", kv: keyValue("b", 3, "x") });
   cache.apply({ type: "put", kv: keyValue("a", 4, "y") });
   assert.deepEqual([index.has("x"), index.has("y")], [true, true]);
   cache.apply({ type: "delete", kv: { ...keyValue("b", 5, ""), value: new Uint8Array() } });
   assert.equal(index.has("x"), false);
-  cache.replace([keyValue("c", 7, "z")], 7);
+  cache.replace([cache.createEntry(keyValue("c", 7, "z"), codec, true)], 7);
   assert.deepEqual([index.has("y"), index.has("z")], [false, true]);
 });

@@ -3,6 +3,7 @@
  * After that, each change processes only the changed object.
  */
 import type { Entry } from "./entry.ts";
+import { residentOf } from "./evictable-entry.ts";
 import type { ResourceCache } from "./resource-cache.ts";
 
 export class CacheIndex {
@@ -28,7 +29,7 @@ export class CacheIndex {
     const cache = this.#cache();
     for (const entry of cache.list("")) this.#setKeys(entry.key, this.#keysOf(entry));
     cache.subscribe((event) => {
-      this.#setKeys(event.entry.key, event.type === "DELETED" ? [] : this.#keysOf(event.entry));
+      this.#setKeys(event.entry.key, event.type === "DELETED" ? [] : this.#keysOf(residentOf(event.entry)));
     });
   }
 

@@ -10,7 +10,7 @@ import type { KeyValue } from "#lib/backend/backend.ts";
 import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import { rawJson } from "#kube/kinds/go/raw-json.ts";
 import type { AnyKind } from "#kube/kinds/kind.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
+import type { KubeObject, ObjectMeta } from "#kube/kinds/object.ts";
 import type { Labels } from "#kube/kinds/label-selector.ts";
 import { unreadableError } from "./unreadable-objects.ts";
 
@@ -149,6 +149,11 @@ function endOfUid(bytes: Buffer): number {
   return 0;
 }
 
+/** The metadata that stays in memory when a value is evicted. */
+export type MetadataSummary = {
+  [Field in "uid" | "labels" | "ownerReferences" | "deletionTimestamp"]: ObjectMeta[Field] | undefined;
+};
+
 /** Few entries are in this set, so it needs less memory than a field. */
 const inOtherVersion = new WeakSet<Entry>();
 
@@ -186,6 +191,15 @@ export class Entry {
     return entry;
   }
 
+  get sizeBytes(): number {
+    return this.item.length;
+  }
+
+  /** Unlike an `EvictableEntry`, an entry always has its value. */
+  get resident(): Entry {
+    return this;
+  }
+
   /** True if the object is not stored in the storage version. `item` does not show that without a conversion webhook. */
   get hasOutdatedVersion(): boolean {
     return inOtherVersion.has(this);
@@ -217,10 +231,15 @@ export class Entry {
   /** Parsed on first use, because most responses and events involve no selector. */
   get labels(): Labels {
     if (!this.#hasParsedLabels) {
-      this.#labels = labelsOf(this.item, this.codec);
+      this.#labels = labelsOf(this);
       this.#hasParsedLabels = true;
     }
     return this.#labels;
+  }
+
+  get summary(): MetadataSummary {
+    const { uid, labels, ownerReferences, deletionTimestamp } = this.decodeMetadata();
+    return { uid, labels, ownerReferences, deletionTimestamp };
   }
 
   /** A cheap length check. Returns false if the stored value certainly differs from this entry. */
@@ -232,6 +251,14 @@ export class Entry {
   /** Returns a new copy, which the caller may modify. */
   decode(): KubeObject {
     return this.codec.decode(this.item);
+  }
+
+  /** Like `decode`, but parses only the metadata. */
+  decodeMetadata(): ObjectMeta {
+    const metadata = metadataSlice(this.item);
+    return metadata === undefined
+      ? this.decode().metadata
+      : (parseServedJson(metadata.toString("utf8")) as ObjectMeta);
   }
 
   /** Builds a response or watch event in one buffer: the object with kind and apiVersion, between two ASCII strings. */
@@ -251,14 +278,16 @@ export class Entry {
   field(name: string): string | undefined {
     if (name === "metadata.name") return this.name;
     if (name === "metadata.namespace") return this.namespace;
-    if (this.#fields === undefined) {
-      const object = this.decode();
-      this.#fields = {};
-      for (const [field, valueOf] of Object.entries(this.codec.fieldSelectors)) {
-        this.#fields[field] = valueOf(object);
-      }
-    }
-    return this.#fields[name];
+    return this.fields?.[name];
+  }
+
+  /** The kind's own selectable fields, or undefined if it has none. Parsed on first use. */
+  get fields(): Readonly<Record<string, string>> | undefined {
+    if (this.#fields !== undefined) return this.#fields;
+    const selectors = Object.entries(this.codec.fieldSelectors);
+    if (selectors.length === 0) return undefined;
+    const object = this.decode();
+    return (this.#fields = Object.fromEntries(selectors.map(([field, valueOf]) => [field, valueOf(object)])));
   }
 }
 
@@ -271,19 +300,9 @@ function parseKey(key: string, keyPrefix: string): { key: string; namespace: str
 
 const labelsMarker = '"labels":{';
 
-/**
- * Extracts the labels by parsing only the metadata. Falls back to parsing the whole object if the end of the metadata
- * cannot be found.
- */
-function labelsOf(item: Buffer, codec: ObjectCodec): Labels {
-  if (item.indexOf(labelsMarker) < 0) return undefined;
-  const metadata = metadataSlice(item);
-  if (metadata !== undefined && metadata.indexOf(labelsMarker) < 0) return undefined;
-  const parsed =
-    metadata === undefined
-      ? codec.decode(item).metadata
-      : (JSON.parse(metadata.toString("utf8")) as KubeObject["metadata"]);
-  const labels = parsed.labels;
+function labelsOf(entry: Entry): Labels {
+  if (entry.item.indexOf(labelsMarker) < 0) return undefined;
+  const { labels } = entry.decodeMetadata();
   return labels === undefined || Object.keys(labels).length === 0 ? undefined : labels;
 }
 

@@ -2,25 +2,25 @@
  * Cache entries sorted by key. They are stored in runs of bounded length, so a change moves at most a few hundred
  * entries regardless of the total. Returned arrays are immutable snapshots.
  */
-import type { Entry } from "./entry.ts";
+import type { ListedEntry } from "./evictable-entry.ts";
 
 const runLimit = 512;
 
 export class OrderedEntries {
   /** No run is empty. */
-  #runs: Entry[][] = [];
+  #runs: ListedEntry[][] = [];
   /** Caches the result of `all` until the next change. */
-  #snapshot: readonly Entry[] | undefined;
+  #snapshot: readonly ListedEntry[] | undefined;
   /** Caches the last range until the next change, because many clients list the same namespace concurrently. */
-  #range: { start: string; end: string; found: readonly Entry[] } | undefined;
+  #range: { start: string; end: string; found: readonly ListedEntry[] } | undefined;
 
-  all(): readonly Entry[] {
+  all(): readonly ListedEntry[] {
     this.#snapshot ??= this.#runs.flat();
     return this.#snapshot;
   }
 
   /** Returns the entries with start <= key < end. */
-  between(start: string, end: string): readonly Entry[] {
+  between(start: string, end: string): readonly ListedEntry[] {
     const cached = this.#range;
     if (cached?.start === start && cached.end === end) return cached.found;
     const first = this.#runOf(start);
@@ -28,15 +28,16 @@ export class OrderedEntries {
     const parts = this.#runs.slice(first, last + 1);
     // Trim the end first, so that the start position stays valid if both are in the same run.
     if (parts.length > 0)
-      parts.push((parts.pop() as Entry[]).slice(0, positionIn(this.#runs[last] ?? [], end)));
-    if (parts.length > 0) parts[0] = (parts[0] as Entry[]).slice(positionIn(this.#runs[first] ?? [], start));
+      parts.push((parts.pop() as ListedEntry[]).slice(0, positionIn(this.#runs[last] ?? [], end)));
+    if (parts.length > 0)
+      parts[0] = (parts[0] as ListedEntry[]).slice(positionIn(this.#runs[first] ?? [], start));
     const found = parts.flat();
     this.#range = { start, end, found };
     return found;
   }
 
   /** Inserts an entry, or replaces the entry with the same key. */
-  put(entry: Entry): void {
+  put(entry: ListedEntry): void {
     this.#invalidate();
     const runIndex = this.#runOf(entry.key);
     const run = this.#runs[runIndex];
@@ -64,7 +65,7 @@ export class OrderedEntries {
   }
 
   /** Replaces all entries. Keys must be unique. */
-  replace(entries: Iterable<Entry>): void {
+  replace(entries: Iterable<ListedEntry>): void {
     const sorted = [...entries].sort((left, right) => (left.key < right.key ? -1 : 1));
     this.#runs = [];
     for (let from = 0; from < sorted.length; from += runLimit / 2)
@@ -91,7 +92,7 @@ export class OrderedEntries {
 }
 
 /** Index of the first entry whose key is not below `key`. */
-function positionIn(run: readonly Entry[], key: string): number {
+function positionIn(run: readonly ListedEntry[], key: string): number {
   let low = 0;
   let high = run.length;
   while (low < high) {

@@ -18,7 +18,7 @@ export class UnreadableObjects {
   }
 
   /** Records or clears the key's failure. Returns true if the value is unreadable. */
-  track({ key, failure }: KeyValue): boolean {
+  track({ key, failure }: Pick<KeyValue, "key" | "failure">): boolean {
     if (failure !== undefined) this.#failures.set(key, failure);
     else if (this.#failures.size > 0) this.#failures.delete(key);
     return failure !== undefined;

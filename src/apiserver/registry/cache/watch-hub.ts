@@ -3,17 +3,22 @@
  * and tracks the revision up to which they are complete. If the backend watch fails, all watchers are terminated and
  * the caches are reloaded.
  */
-import type { Backend, KeyValue, Watch, WatchEvent } from "#lib/backend/backend.ts";
-import { StatusError } from "#lib/base/errors.ts";
+import type { Backend, Watch, WatchEvent } from "#lib/backend/backend.ts";
+import { prefixEnd } from "#lib/backend/key-range.ts";
+import { hasReason, StatusError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { tooLargeResourceVersion } from "#lib/base/status.ts";
 import { ResourceCache } from "./resource-cache.ts";
+import type { Eviction } from "./resource-cache.ts";
+import { EntryReader } from "./entry-reader.ts";
+import { readStates, StoredStates } from "./stored-states.ts";
+import { ValueBudget } from "./value-budget.ts";
 import { ReadBatcher } from "./read-batcher.ts";
 import type { ObjectCodec } from "./entry.ts";
 
 const root = "/registry/";
-const rootEnd = "/registry0";
-const pageSize = 5000;
+/** A read starts again if its revision is compacted. Each attempt reads only the values that the earlier ones have not. */
+const maxReadAttempts = 100;
 const retryDelayMs = 200;
 const unreadableRetryMs = 2000;
 /** Events stay in a cache's history for one to two such periods. Each event retains two states of its object. */
@@ -26,13 +31,15 @@ interface Waiter {
 }
 
 export class WatchHub {
+  readonly reader: EntryReader;
+  readonly budget: ValueBudget;
   readonly #backend: Backend;
   readonly #readRevisions: ReadBatcher<number>;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #caches = new Map<string, ResourceCache>();
-  /** The caches that `load` is reading, by key prefix, with the events that arrived in the meantime. */
-  readonly #loading = new Map<string, WatchEvent[]>();
+  /** The caches that `load` is reading, by key prefix. */
+  readonly #loading = new Map<string, StoredStates>();
   readonly #waiters = new Set<Waiter>();
   readonly #progressListeners = new Set<(revision: number) => void>();
   #revision = 0;
@@ -44,7 +51,9 @@ export class WatchHub {
   #unreadableRetry: Timer | undefined;
   #historyExpiry: Timer | undefined;
 
-  constructor(options: { backend: Backend; clock: Clock; logger: Logger }) {
+  constructor(options: { backend: Backend; clock: Clock; logger: Logger; cacheBytes?: number | undefined }) {
+    this.reader = new EntryReader(options.backend);
+    this.budget = new ValueBudget(options.cacheBytes);
     this.#backend = options.backend;
     this.#readRevisions = new ReadBatcher(options.clock, () => options.backend.readRevision());
     this.#clock = options.clock;
@@ -61,14 +70,14 @@ export class WatchHub {
   }
 
   /** Creates a resource's cache. `start` loads it; if the hub has already started, call `load`. */
-  addCache(codec: ObjectCodec, keyPrefix: string): ResourceCache {
-    const cache = new ResourceCache(codec, keyPrefix);
+  addCache(codec: ObjectCodec, keyPrefix: string, isEvictable?: Eviction["isEvictable"]): ResourceCache {
+    const cache = new ResourceCache(codec, keyPrefix, isEvictable && { budget: this.budget, isEvictable });
     this.#caches.set(keyPrefix, cache);
     return cache;
   }
 
   removeCache(keyPrefix: string): void {
-    this.#caches.get(keyPrefix)?.terminateWatchers();
+    this.#caches.get(keyPrefix)?.close();
     this.#caches.delete(keyPrefix);
     this.#loading.delete(keyPrefix);
   }
@@ -81,16 +90,16 @@ export class WatchHub {
   async load(cache: ResourceCache, codec?: ObjectCodec, swap?: () => void): Promise<void> {
     const { keyPrefix } = cache;
     if (this.#caches.get(keyPrefix) !== cache) throw interruptedError();
-    const buffered: WatchEvent[] = [];
-    this.#loading.set(keyPrefix, buffered);
+    const found = new StoredStates(cache, "cache", codec);
+    this.#loading.set(keyPrefix, found);
     try {
-      const { kvs, revision } = await this.#readAll(keyPrefix, `${keyPrefix.slice(0, -1)}0`);
-      if (this.#loading.get(keyPrefix) !== buffered) throw interruptedError();
-      cache.replace(kvs, revision, codec);
-      for (const event of buffered) if (event.kv.modRevision > revision) cache.apply(event);
+      const readRevision = await this.#read(keyPrefix, new Map([[keyPrefix, found]]));
+      if (this.#loading.get(keyPrefix) !== found) throw interruptedError();
+      const { states, revision } = found.finish(readRevision);
+      cache.replace(states, revision, codec);
       swap?.();
     } finally {
-      if (this.#loading.get(keyPrefix) === buffered) this.#loading.delete(keyPrefix);
+      if (this.#loading.get(keyPrefix) === found) this.#loading.delete(keyPrefix);
     }
     this.#retryUnreadable();
   }
@@ -154,19 +163,20 @@ export class WatchHub {
 
   async #reload(): Promise<void> {
     const generation = ++this.#generation;
-    const { kvs, revision } = await this.#readAll(root, rootEnd);
-    if (this.#closed || generation !== this.#generation) return;
-    const byPrefix = new Map<string, KeyValue[]>();
-    for (const kv of kvs) {
-      const prefix = this.#prefixOf(kv.key);
-      if (prefix === undefined) continue;
-      const list = byPrefix.get(prefix);
-      if (list === undefined) byPrefix.set(prefix, [kv]);
-      else list.push(kv);
-    }
+    let found: Map<string, StoredStates>;
+    let revision: number;
+    // A custom resource can be added, or get another codec, during the read.
+    do {
+      found = new Map(
+        this.#caches.entries().map(([prefix, cache]) => [prefix, new StoredStates(cache, "cache")]),
+      );
+      revision = await this.#read(root, found);
+      if (this.#closed || generation !== this.#generation) return;
+    } while (this.#caches.entries().some(([prefix, cache]) => found.get(prefix)?.isFor(cache) !== true));
     // A read in progress may be older, and would never get the events in between.
     this.#loading.clear();
-    for (const [prefix, cache] of this.#caches) cache.replace(byPrefix.get(prefix) ?? [], revision);
+    for (const [prefix, cache] of this.#caches)
+      cache.replace(found.get(prefix)!.finish(revision).states, revision);
     this.#retryUnreadable();
     this.#isSynced = true;
     this.#advance(revision);
@@ -183,30 +193,26 @@ export class WatchHub {
     );
   }
 
-  async #readAll(key: string, end: string): Promise<{ kvs: KeyValue[]; revision: number }> {
-    const first = await this.#backend.range({ key, end, limit: pageSize });
-    const kvs = first.kvs;
-    let more = first.more;
-    while (more) {
-      const last = kvs[kvs.length - 1];
-      if (last === undefined) break;
-      const page = await this.#backend.range({
-        key: `${last.key}\0`,
-        end,
-        limit: pageSize,
-        revision: first.revision,
-      });
-      kvs.push(...page.kvs);
-      more = page.more;
+  /** Reads the keys below `prefix` into the states of their key prefixes, and returns the revision. */
+  async #read(prefix: string, found: ReadonlyMap<string, StoredStates>): Promise<number> {
+    const statesOf = (key: string) => found.get(this.#prefixOf(key) ?? "");
+    for (let attempt = 1; ; attempt++) {
+      const { revision } = await this.#backend.range({ key: prefix, countOnly: true });
+      try {
+        await readStates(this.#backend, { key: prefix, end: prefixEnd(prefix), revision }, statesOf);
+        return revision;
+      } catch (error) {
+        if (!hasReason(error, "Expired") || attempt === maxReadAttempts) throw error;
+        for (const states of found.values()) states.restart();
+      }
     }
-    return { kvs, revision: first.revision };
   }
 
   #onEvents(events: readonly WatchEvent[], revision: number): void {
     for (const event of events) {
       const prefix = this.#prefixOf(event.kv.key);
       if (prefix === undefined) continue;
-      this.#loading.get(prefix)?.push(event);
+      this.#loading.get(prefix)?.addEvent(event);
       this.#caches.get(prefix)?.apply(event);
       if (event.kv.failure !== undefined) this.#retryUnreadable(true);
     }

@@ -13,8 +13,8 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { loopback } from "#apiserver/auth/loopback.ts";
 import { designatedWriter } from "../bootstrap/kubernetes-endpoints.ts";
-import type { Entry } from "#apiserver/registry/cache/entry.ts";
-import type { CacheEvent } from "#apiserver/registry/cache/resource-cache.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { CacheChange } from "#apiserver/registry/cache/resource-cache.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
 import { goNetworkError } from "#apiserver/webhook/network-errors.ts";
@@ -86,10 +86,10 @@ export class AvailabilityChecker {
     const watch = (
       group: string,
       plural: string,
-      serviceKeyOf: (entry: Entry) => string | undefined,
+      serviceKeyOf: (entry: ListedEntry) => string | undefined,
     ): void => {
       const { cache } = storedOf(registry.builtIn(group, plural));
-      const onChange = ({ entry }: CacheEvent): void =>
+      const onChange = ({ entry }: CacheChange): void =>
         this.#recheck(
           ({ spec: { service } }) => `${service.namespace}/${service.name}` === serviceKeyOf(entry),
         );

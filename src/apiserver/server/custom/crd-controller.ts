@@ -245,11 +245,11 @@ export class CrdController {
     // Deleting through the storage version avoids conversion.
     const resource =
       this.#registry.find(group, storage, names.plural) ?? this.#registry.findAnyVersion(group, names.plural);
-    const entries = this.#served.has(name) ? (resource?.stored?.cache.list("") ?? []) : [];
+    const entries = this.#served.has(name) ? (resource?.stored?.cache.scan("") ?? []) : [];
     if (resource !== undefined && entries.length > 0) {
       const base = `/apis/${resource.groupVersion}`;
       for (const entry of entries) {
-        if (entry.decode().metadata.deletionTimestamp !== undefined) continue;
+        if (entry.summary.deletionTimestamp !== undefined) continue;
         const namespacePath = entry.namespace === "" ? "" : `/namespaces/${entry.namespace}`;
         await this.#request("DELETE", `${base}${namespacePath}/${crd.spec.names.plural}/${entry.name}`);
       }
@@ -296,9 +296,9 @@ export class CrdController {
 /** Reports whether an object that is not terminating has an owner of the CRD's kind. Only likely objects are decoded. */
 function hasDependent(cache: ResourceCache, { spec: { group, names } }: CustomResourceDefinition): boolean {
   const marks = [`"${group}/`, `"${names.kind}"`, '"ownerReferences"'].map((each) => Buffer.from(each));
-  return cache.list("").some((entry) => {
-    if (!marks.every((mark) => entry.item.includes(mark))) return false;
-    const { deletionTimestamp, ownerReferences = [] } = entry.decode().metadata;
+  return cache.scan("").some((entry) => {
+    if (marks.some((mark) => entry.resident?.item.includes(mark) === false)) return false;
+    const { deletionTimestamp, ownerReferences = [] } = entry.summary;
     return (
       deletionTimestamp === undefined &&
       ownerReferences.some(

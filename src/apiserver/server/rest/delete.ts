@@ -10,12 +10,14 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import { exceedsBytes } from "#apiserver/registry/cache/evictable-entry.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 import {
   badRequest,
   forbiddenError,
   notFoundError,
   qualifiedResourceName,
+  requestTimedOut,
   successStatus,
 } from "#lib/base/status.ts";
 import type { WriteControl } from "#apiserver/registry/object-store.ts";
@@ -23,7 +25,7 @@ import { parseBody } from "#apiserver/codec/body.ts";
 import type { HandlerResult } from "#apiserver/codec/handler-result.ts";
 import { readListOptions } from "./list-options.ts";
 import { checkDeletePreconditions, isCrd } from "./preconditions.ts";
-import { readPage } from "./read.ts";
+import { maxLoadedPageBytes, readPage } from "./read.ts";
 import { storageLocation } from "#apiserver/registry/stored.ts";
 import { admissionContext, normalForm } from "./write.ts";
 import { liveObject } from "#apiserver/registry/versions.ts";
@@ -85,9 +87,13 @@ export async function deleteCollection(core: ApiCore, request: ResourceRequest):
   checkCollectionOptions(options);
   warnAboutOrphans(request, options);
   const page = await readPage(core, request, listOptions);
-  // Copy the entries: an unfiltered page is the cache's own array, which shrinks with each deletion.
-  const list = { ...page, entries: [...page.entries] };
+  // A larger response is read from the datastore's history after the deletions.
+  const isLarge = exceedsBytes(page.entries, maxLoadedPageBytes);
+  const list = isLarge ? page : { ...page, entries: await page.load(page.entries) };
+  const deadlineMs = request.deadlineMs ?? Infinity;
   for (const entry of list.entries) {
+    // A caller that has left usually retries, and the two requests would compete for every object.
+    if (request.http.signal.aborted || core.clock.monotonicMs() >= deadlineMs) throw requestTimedOut();
     try {
       await deleteOne(core, { ...request, namespace: entry.namespace }, entry.name, options);
     } catch (error) {

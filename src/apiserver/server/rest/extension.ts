@@ -6,6 +6,8 @@ import type { ExtensionResource } from "#kube/kinds/extension.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ResourceRequest } from "../api-core.ts";
 import { Entry, ObjectCodec } from "#apiserver/registry/cache/entry.ts";
+import { residentOf } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
 import { notFoundError } from "#lib/base/status.ts";
 import type { VerbHandlers } from "../routing/endpoints.ts";
 import type { HandlerResult } from "#apiserver/codec/handler-result.ts";
@@ -33,7 +35,8 @@ function listComputed(extension: ExtensionResource, request: ResourceRequest): H
     .list(request.namespace)
     .map((each) => entryOf(codec, each))
     .filter((each) => matchesSelection(options, each));
-  const list = { entries, resourceVersion: "", continue: undefined, remainingItemCount: undefined };
+  const load = async (batch: readonly ListedEntry[]) => batch.map(residentOf);
+  const list = { entries, load, resourceVersion: "", continue: undefined, remainingItemCount: undefined };
   return { type: "list", resource: request.resource, list };
 }
 

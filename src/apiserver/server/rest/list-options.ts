@@ -9,7 +9,8 @@ import type { FieldError } from "#kube/kinds/field-error.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { matchesRequirements, parseLabelSelector } from "#kube/kinds/label-selector.ts";
 import type { LabelRequirement } from "#kube/kinds/label-selector.ts";
-import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import { residentOf } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
 import type { Resource } from "#apiserver/registry/registry.ts";
 import { isTrue } from "#apiserver/auth/request-info.ts";
 import { badRequest, unclassifiedError } from "#lib/base/status.ts";
@@ -181,10 +182,15 @@ export function parseResourceVersion(text: string, reader: "cache" | "store"): n
   throw reader === "cache" ? unclassifiedError(message) : badRequest(`invalid resource version: ${message}`);
 }
 
-export function matchesSelection(selection: Selection, entry: Entry): boolean {
+/** Selectors apply to the served version. If that differs, entries must be loaded before `matchesSelection`. */
+export function needsValues({ converted }: Resource, selection: Selection): boolean {
+  return converted !== undefined || selection.fields.some(({ read }) => read !== undefined);
+}
+
+export function matchesSelection(selection: Selection, entry: ListedEntry): boolean {
   if (selection.labels.length > 0 && !matchesRequirements(selection.labels, entry.labels)) return false;
   for (const each of selection.fields) {
-    const value = each.read === undefined ? entry.field(each.field) : each.read(entry.decode());
+    const value = each.read === undefined ? entry.field(each.field) : each.read(residentOf(entry).decode());
     if (((value ?? "") === each.value) !== (each.operator === "=")) return false;
   }
   return true;

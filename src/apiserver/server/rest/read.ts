@@ -3,8 +3,13 @@
  * read index. Reads at an exact past revision fall back to the datastore.
  */
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
-import type { RangeRequest, RangeResult } from "#lib/backend/backend.ts";
-import { Entry } from "#apiserver/registry/cache/entry.ts";
+import { hasReason } from "#lib/base/errors.ts";
+import { limitBytesHeader } from "#kube/contracts/paging.ts";
+import { batchBytes, endOfBatch, exceedsBytes } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
+import { readStates, StoredStates } from "#apiserver/registry/cache/stored-states.ts";
+import { unreadableError } from "#apiserver/registry/cache/unreadable-objects.ts";
+import { shouldStream } from "#apiserver/codec/list-body.ts";
 import { objectKey } from "#apiserver/registry/registry.ts";
 import type { StoredResource } from "#apiserver/registry/registry.ts";
 import {
@@ -17,18 +22,21 @@ import {
 import type { HandlerResult, ListPage } from "#apiserver/codec/handler-result.ts";
 import { parseResourceVersion, readListOptions, selectedName, selectsEverything } from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
-import { takeFirst, takeMatching } from "./select.ts";
+import { takeBytes, takeFirst, takeMatching } from "./select.ts";
 import { decodeContinue, encodeContinue, newestRevision } from "./continue-token.ts";
-import { storedOf } from "#apiserver/registry/stored.ts";
-import { servedEntries } from "#apiserver/registry/versions.ts";
+import { storageLocation, storedOf } from "#apiserver/registry/stored.ts";
+import { entryLoader } from "#apiserver/registry/versions.ts";
+
+/** A page up to this size may be loaded as a whole. */
+export const maxLoadedPageBytes = 8 << 20;
 
 export async function getObject(core: ApiCore, request: ResourceRequest): Promise<HandlerResult> {
-  const stored = storedOf(request.resource);
+  const location = storageLocation(request.resource, request.namespace, request.info.name);
   const version = request.query.get("resourceVersion") ?? "";
   const requestedRevision = parseResourceVersion(version, isCachedUpstream(request) ? "cache" : "store");
   if (version === "") await core.hub.waitForNewest();
   else await core.hub.waitFor(requestedRevision);
-  const entry = stored.cache.getServed(objectKey(stored, request.namespace, request.info.name));
+  const entry = await core.store.read(location);
   if (entry === undefined) throw notFoundError(request.resource.groupResource, request.info.name);
   return { type: "entry", status: 200, resource: request.resource, entry };
 }
@@ -69,14 +77,14 @@ function cachedEntries(
   request: ResourceRequest,
   options: ListOptions,
   stored: StoredResource,
-): readonly Entry[] {
+): readonly ListedEntry[] {
   const key = selectedKey(request, options, stored);
   if (key !== undefined) {
-    const entry = stored.cache.getServed(key);
+    const entry = stored.cache.findServed(key);
     return entry === undefined ? [] : [entry];
   }
   stored.cache.checkReadable(request.resource.groupResource, request.namespace);
-  return stored.cache.list(request.namespace);
+  return stored.cache.scan(request.namespace);
 }
 
 /** Returns the storage key if the selection can match only one object. */
@@ -93,24 +101,30 @@ function selectedKey(
 
 async function pageOf(
   core: ApiCore,
-  { resource, namespace, query }: ResourceRequest,
+  { resource, namespace, query, http }: ResourceRequest,
   options: ListOptions,
   stored: StoredResource,
-  candidates: readonly Entry[],
+  all: readonly ListedEntry[],
   revision: number,
   /** The number of further objects that were not read. It must be 0 with a selector. */
   unread = 0,
 ): Promise<ListPage> {
   const isUnfiltered = selectsEverything(options);
-  // Selectors apply to the served version, so all candidates must be converted. Without a selector, only the page is.
-  const all = isUnfiltered ? candidates : await servedEntries(resource, candidates);
-  const { selected, hasMore } = isUnfiltered
+  const load = entryLoader(core.hub.reader, resource, revision);
+  const page = isUnfiltered
     ? takeFirst(all, options.limit)
-    : await takeMatching(core.clock, resource, query, options, all);
-  const entries = await servedEntries(resource, selected);
-  const last = entries[entries.length - 1];
+    : await takeMatching(core.clock, resource, query, options, all, load);
+  const limitBytes = options.limit > 0 ? Number(http.headers[limitBytesHeader]) : 0;
+  const { selected, hasMore } = limitBytes > 0 ? takeBytes(page, limitBytes) : page;
+  // An error can be reported with a status only before the response begins, and a conversion webhook may be down.
+  const isConverted = resource.converted !== undefined;
+  const isStreamed = isConverted ? exceedsBytes(selected, maxLoadedPageBytes) : shouldStream(selected);
+  if (isStreamed && isConverted) await load(selected.slice(0, endOfBatch(selected, 0, batchBytes)));
+  const entries = isStreamed ? selected : await load(selected);
+  const last = entries.at(-1);
   return {
     entries,
+    load,
     resourceVersion: String(revision),
     continue:
       hasMore && last !== undefined
@@ -142,23 +156,30 @@ async function exactPage(
   const cached = stored.cache.rangeAt(revision, range.key, range.end);
   if (cached !== undefined) {
     // The cache does not track compaction, so an empty read checks that the revision has not expired.
-    if (revision < core.hub.revision) await readHistory(core, { key: stored.keyPrefix, revision });
+    if (revision < core.hub.revision)
+      await core.backend.range({ key: stored.keyPrefix, revision }).catch(throwListError);
     return pageOf(core, request, options, stored, cached, revision);
   }
   // One more than a page shows whether the list continues.
   const limit =
-    selectsEverything(options) && options.limit > 0 && options.limit < 2 ** 31 ? options.limit + 1 : 0;
-  const result = await readHistory(core, { ...range, limit });
-  const all = result.kvs.map((kv) => Entry.fromKeyValue(stored.codec, stored.keyPrefix, kv));
-  return pageOf(core, request, options, stored, all, revision, result.count - all.length);
+    selectsEverything(options) && options.limit > 0 && options.limit < 2 ** 31 ? options.limit + 1 : Infinity;
+  const found = new StoredStates(stored.cache, "response");
+  await readStates(core.backend, range, () => found, limit).catch(throwListError);
+  const all = found.finish(revision).states.map((state) => {
+    if ("failure" in state) throw unreadableError(state.key, state.failure);
+    return state;
+  });
+  const { count } =
+    all.length < limit
+      ? { count: all.length }
+      : await core.backend.range({ ...range, countOnly: true }).catch(throwListError);
+  return pageOf(core, request, options, stored, all, revision, count - all.length);
 }
 
-function readHistory(core: ApiCore, range: RangeRequest): Promise<RangeResult> {
-  return core.backend.range(range).catch((error: unknown) => {
-    throw (error as { reason?: string }).reason === "Expired"
-      ? expiredError("The resourceVersion for the provided list is too old.")
-      : error;
-  });
+function throwListError(error: unknown): never {
+  throw hasReason(error, "Expired")
+    ? expiredError("The resourceVersion for the provided list is too old.")
+    : error;
 }
 
 async function continuePage(
@@ -182,7 +203,7 @@ async function continuePage(
   }
 }
 
-function startAfter(stored: StoredResource, namespace: string, last: Entry): string {
+function startAfter(stored: StoredResource, namespace: string, last: ListedEntry): string {
   const prefix = namespace === "" ? stored.keyPrefix : `${stored.keyPrefix}${namespace}/`;
   return `${last.key.slice(prefix.length)}\0`;
 }

@@ -3,6 +3,7 @@
  * encoded once for all watchers with the same format. If the cache's feed fails, the watch is closed instead of
  * stalling.
  */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Watch, WatchEvent } from "#lib/backend/backend.ts";
 import { hasReason, StatusError } from "#lib/base/errors.ts";
 import type { HttpResponse } from "#lib/base/http.ts";
@@ -12,6 +13,11 @@ import { zeroOf } from "#kube/kinds/go/zero-values.ts";
 import type { ApiCore, ResourceRequest } from "../api-core.ts";
 import { ByteStream } from "./byte-stream.ts";
 import { Entry } from "#apiserver/registry/cache/entry.ts";
+import { areLoaded } from "#apiserver/registry/cache/entry-reader.ts";
+import { batchesOf } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
+import { entryLoader } from "#apiserver/registry/versions.ts";
+import { eventOf } from "#apiserver/registry/cache/resource-cache.ts";
 import type { CacheEvent } from "#apiserver/registry/cache/resource-cache.ts";
 import type { Resource, StoredResource } from "#apiserver/registry/registry.ts";
 import { badRequest, expiredError, internalError } from "#lib/base/status.ts";
@@ -19,7 +25,13 @@ import { transformObject } from "#apiserver/codec/encode.ts";
 import { entryBytes, entryObject } from "#apiserver/registry/served-entry.ts";
 import { encodeProtobufEvent } from "#apiserver/codec/protobuf-object.ts";
 import type { Representation } from "#apiserver/codec/negotiate.ts";
-import { matchesSelection, parseResourceVersion, readListOptions, selectedName } from "./list-options.ts";
+import {
+  matchesSelection,
+  needsValues,
+  parseResourceVersion,
+  readListOptions,
+  selectedName,
+} from "./list-options.ts";
 import type { ListOptions } from "./list-options.ts";
 import { ConversionQueue } from "./conversion-queue.ts";
 import { storedOf } from "#apiserver/registry/stored.ts";
@@ -29,7 +41,6 @@ type EventType = "ADDED" | "MODIFIED" | "DELETED";
 const bookmarkIntervalMs = 60_000;
 /** A selector may have to parse every entry, so initial events yield to the event loop after this time. */
 const timeSliceMs = 5;
-const entriesPerClockCheck = 100;
 const defaultTimeoutMinSeconds = 1800;
 
 export async function watchObjects(
@@ -82,6 +93,7 @@ class WatchSession {
   /** While set, live events are skipped, because the client must first receive older ones. */
   #isBehind = true;
   #sentHeaders = false;
+  #stopReplay: (() => void) | undefined;
   #ended = false;
   /** Set if objects need a conversion webhook. It keeps pending events in order. */
   readonly #conversions: ConversionQueue | undefined;
@@ -94,10 +106,7 @@ class WatchSession {
     this.#options = options;
     const { converted } = request.resource;
     if (converted !== undefined)
-      this.#conversions = new ConversionQueue(converted, (error) => {
-        this.#sendError(error instanceof StatusError ? error : internalError(error));
-        this.#end();
-      });
+      this.#conversions = new ConversionQueue(converted, (error) => this.#fail(error));
   }
 
   async start(): Promise<void> {
@@ -115,7 +124,9 @@ class WatchSession {
     );
     if (sendsInitialEvents) {
       this.#deliveredRevision = hub.revision;
-      this.#sendInitialEvents(cache.list(this.#request.namespace), 0);
+      this.#sendInitialEvents(cache.scan(this.#request.namespace)).catch((error: unknown) =>
+        this.#fail(error),
+      );
     } else {
       this.#deliveredRevision = startRevision > 0 ? startRevision : hub.revision;
       this.#catchUp();
@@ -137,28 +148,28 @@ class WatchSession {
     });
   }
 
-  /** Sends ADDED events for the entries from index `from` on, then catches up with later changes. */
-  #sendInitialEvents(entries: readonly Entry[], from: number): void {
-    const { clock } = this.#core;
-    const sliceEndMs = clock.monotonicMs() + timeSliceMs;
-    const sendIfMatching = (entry: Entry): void => {
-      if (matchesSelection(this.#options, entry)) this.#send("ADDED", entry, undefined);
-    };
-    if (this.#conversions !== undefined)
-      this.#conversions.push(entries, (served) => served.forEach(sendIfMatching));
-    else {
-      for (const [index, entry] of entries.slice(from).entries()) {
-        sendIfMatching(entry);
-        const resume = (): void => this.#sendInitialEvents(entries, from + index + 1);
-        if (this.stream.isFull) {
-          this.#waitForReader(resume);
-          return;
-        }
-        if (index % entriesPerClockCheck === 0 && clock.monotonicMs() > sliceEndMs) {
-          setImmediate(resume);
-          return;
-        }
+  /** Sends ADDED events for the entries, then catches up with later changes. It holds one batch of values at a time. */
+  async #sendInitialEvents(all: readonly ListedEntry[]): Promise<void> {
+    const { clock, hub } = this.#core;
+    const load = entryLoader(hub.reader, this.#resource, this.#deliveredRevision);
+    const loadsFirst = needsValues(this.#resource, this.#options);
+    const matches = (entry: ListedEntry): boolean => matchesSelection(this.#options, entry);
+    let sliceEndMs = clock.monotonicMs() + timeSliceMs;
+    for (const batch of batchesOf(all)) {
+      const selected = loadsFirst ? (await load(batch)).filter(matches) : batch.filter(matches);
+      for (const entry of areLoaded(selected) ? selected : await load(selected)) {
+        if (this.#ended) return;
+        this.#send("ADDED", entry, undefined);
+        if (this.stream.isFull)
+          await new Promise<void>((resume) => {
+            this.#waitForReader(resume);
+          });
       }
+      if (clock.monotonicMs() > sliceEndMs) {
+        await nextTurn();
+        sliceEndMs = clock.monotonicMs() + timeSliceMs;
+      }
+      if (this.#ended) return;
     }
     if (this.#options.sendInitialEvents === true && this.#options.allowWatchBookmarks)
       this.#sendBookmark(true);
@@ -174,9 +185,9 @@ class WatchSession {
       this.#replayFromStore();
       return;
     }
-    for (const [position, event] of history.entries()) {
-      this.#onEvent(event);
-      if (this.stream.isFull && history[position + 1]?.revision !== event.revision) {
+    for (const [position, change] of history.entries()) {
+      this.#onEvent(eventOf(change));
+      if (this.stream.isFull && history[position + 1]?.revision !== change.revision) {
         this.#waitForReader(() => this.#catchUp());
         return;
       }
@@ -203,16 +214,11 @@ class WatchSession {
       {
         onEvents: (events, revision) => {
           if (isDone) return;
-          // Events that can no longer be decrypted cannot be replayed, so the client must relist.
-          if (events.some(({ kv, previous }) => (kv.failure ?? previous?.failure) !== undefined)) {
+          if (!events.every(canReplay)) {
             stop();
-            this.#sendError(this.#tooOldError());
-            return this.#end();
+            return this.#fail(this.#tooOldError());
           }
-          for (const event of events) {
-            const change = toCacheEvent(stored, event);
-            if (change !== undefined) this.#onEvent(change);
-          }
+          for (const event of events) this.#onEvent(toCacheEvent(stored, event));
           this.#deliveredRevision = Math.max(this.#deliveredRevision, revision);
           this.#openRevision = 0;
           const isFull = this.stream.isFull;
@@ -225,16 +231,12 @@ class WatchSession {
           if (isDone) return;
           isDone = true;
           if (error === undefined) return;
-          const isExpired = hasReason(error, "Expired");
-          this.#sendError(
-            isExpired ? this.#tooOldError() : error instanceof StatusError ? error : internalError(error),
-          );
-          this.#end();
+          this.#fail(hasReason(error, "Expired") ? this.#tooOldError() : error);
         },
       },
     );
-    if (isDone) feed.watch.cancel();
-    this.#cleanups.push(stop);
+    if (isDone || this.#ended) stop();
+    this.#stopReplay = stop;
   }
 
   #tooOldError(): StatusError {
@@ -365,8 +367,10 @@ class WatchSession {
     this.#deliverInOrder([], () => this.#write(this.#encodeTransformed("BOOKMARK", object)));
   }
 
-  #sendError(error: StatusError): void {
-    this.#write(this.#encodeEvent("ERROR", error.toStatus()));
+  #fail(error: unknown): void {
+    const status = error instanceof StatusError ? error : internalError(error);
+    this.#write(this.#encodeEvent("ERROR", status.toStatus()));
+    this.#end();
   }
 
   #write(frame: Buffer): void {
@@ -377,25 +381,20 @@ class WatchSession {
     if (this.#ended) return;
     this.#ended = true;
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
+    this.#stopReplay?.();
     this.stream.end();
   }
 }
 
-/** Converts a backend event to a cache event. Returns undefined for a deletion without a previous value. */
-function toCacheEvent({ codec, keyPrefix }: StoredResource, event: WatchEvent): CacheEvent | undefined {
-  const previous =
-    event.previous === undefined ? undefined : Entry.fromKeyValue(codec, keyPrefix, event.previous);
+/** False if a value cannot be decrypted, or the previous value is compacted. The client must then list again. */
+function canReplay({ kv, previous }: WatchEvent): boolean {
+  return (kv.failure ?? previous?.failure) === undefined && (previous !== undefined || kv.version === 1);
+}
+
+function toCacheEvent({ codec, keyPrefix }: StoredResource, event: WatchEvent): CacheEvent {
+  const previous = event.previous && Entry.fromKeyValue(codec, keyPrefix, event.previous);
   const revision = event.kv.modRevision;
-  if (event.type === "put") {
-    const entry = Entry.fromKeyValue(codec, keyPrefix, event.kv);
-    return {
-      type: previous === undefined ? "ADDED" : "MODIFIED",
-      entry,
-      previous,
-      revision,
-      frames: undefined,
-    };
-  }
-  if (previous === undefined) return undefined;
-  return { type: "DELETED", entry: previous.atRevision(revision), previous, revision, frames: undefined };
+  if (event.type === "delete") return eventOf({ type: "DELETED", entry: previous!, previous, revision });
+  const entry = Entry.fromKeyValue(codec, keyPrefix, event.kv);
+  return eventOf({ type: previous === undefined ? "ADDED" : "MODIFIED", entry, previous, revision });
 }

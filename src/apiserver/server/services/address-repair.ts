@@ -10,6 +10,8 @@ import type { Clock, Logger, Timer } from "#lib/base/ports.ts";
 import { parseIp } from "#kube/kinds/ip.ts";
 import { ipAddressOf, isAllocated, parentService } from "#kube/kinds/networking/ip-address.ts";
 import type { Entry } from "#apiserver/registry/cache/entry.ts";
+import { residentOf } from "#apiserver/registry/cache/evictable-entry.ts";
+import type { ListedEntry } from "#apiserver/registry/cache/evictable-entry.ts";
 import type { Companions } from "#apiserver/registry/registry.ts";
 import type { IPAddress } from "#kube/kinds/types/networking-v1.d.ts";
 import { type ClusterIpAllocator, clusterIpsOf, compareUnchanged } from "./cluster-ip-allocator.ts";
@@ -40,8 +42,8 @@ export class AddressRepair {
 
   start(): void {
     const { services, ipAddresses } = this.#options.clusterIps;
-    const enqueueService = (entry: Entry | undefined): void =>
-      clusterIpsOf(entry?.decode()).forEach((address) => this.#enqueue(address));
+    const enqueueService = (entry: ListedEntry | undefined): void =>
+      clusterIpsOf(entry && residentOf(entry).decode()).forEach((address) => this.#enqueue(address));
     for (const entry of services.cache.list("")) enqueueService(entry);
     for (const { name } of ipAddresses.cache.list("")) this.#enqueue(name);
     services.cache.subscribe(({ entry, previous }) => [entry, previous].forEach(enqueueService));
