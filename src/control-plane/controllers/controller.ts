@@ -26,7 +26,13 @@ export interface View {
 
 export type Action =
   | { type: "get"; resource: Resource; namespace: string | undefined; name: string; subresource?: string }
-  | { type: "list"; resource: Resource; namespace: string | undefined; labelSelector?: string }
+  | {
+      type: "list";
+      resource: Resource;
+      namespace: string | undefined;
+      labelSelector?: string;
+      isMetadataOnly?: true;
+    }
   /** Reads one page of a resource in all namespaces, and returns a `Page`. */
   | ({ type: "listPage"; resource: Resource } & PageRequest)
   /** Reads a raw API path, and returns the response body. */
@@ -258,6 +264,11 @@ export function* list<T extends KubeObject>(
     namespace,
     ...(labelSelector === undefined ? {} : { labelSelector }),
   }) as T[];
+}
+
+/** Lists objects of any size. They have only their identity, owners, finalizers and timestamps. */
+export function* listMetadata(resource: Resource, namespace: string | undefined): Plan<KubeObject[]> {
+  return (yield { type: "list", resource, namespace, isMetadataOnly: true }) as KubeObject[];
 }
 
 export function* listPage(resource: Resource, request: PageRequest): Plan<Page> {

@@ -16,7 +16,7 @@ import {
   find,
   ignoreNotFound,
   ignoring,
-  list,
+  listMetadata,
   on,
   remove,
   requeueAfter,
@@ -116,7 +116,7 @@ function* discoverContent(): Plan<{ resources: DiscoveredResource[]; failure: st
 function* deleteAll(resource: DiscoveredResource, namespace: string): Plan<KubeObject[]> {
   // Any resource but pods may have been removed since the discovery.
   const read = (): Plan<KubeObject[] | undefined> =>
-    ignoring(isPods(resource) ? [] : unserved, list(resource, namespace));
+    ignoring(isPods(resource) ? [] : unserved, listMetadata(resource, namespace));
   const objects = (yield* read()) ?? [];
   if (objects.length === 0) return [];
   const isDone =

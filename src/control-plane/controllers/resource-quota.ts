@@ -28,6 +28,7 @@ import {
   get,
   keyOf,
   list,
+  listMetadata,
   requeueWithAgeBackoff,
   on,
   requeueAfter,
@@ -41,6 +42,8 @@ import { equal } from "./equality.ts";
 const kindsWithMutableUsage = new Set(["Pod", "Service", "PersistentVolumeClaim"]);
 /** Pods and ResourceClaims are counted together, because both consume extended resources. */
 const extendedResourceConsumers: readonly Resource[] = [pods, resourceClaims];
+/** Objects of other resources are only counted. */
+const chargedByContent: readonly Resource[] = [pods, services, persistentVolumeClaims, resourceClaims];
 /** The recount interval while the cache lags. An object that is created and deleted meanwhile may never be cached. */
 const recountIntervalMs = 5000;
 const maxUnservedIntervalMs = 300_000;
@@ -53,7 +56,7 @@ export const resourceQuotaController: Controller = {
     on(resourceQuotas, self),
     on(deviceClasses, (_deviceClass, view) => view.list(resourceQuotas).map(keyOf)),
   ],
-  reads: [pods, services, persistentVolumeClaims, resourceClaims],
+  reads: chargedByContent,
   writes: [resourceQuotas],
   allResources: { keys: quotasOf },
   cooldownMs: 200,
@@ -136,8 +139,10 @@ function* recount(
   );
   if (amountsMatch(cachedUsage, quota.status?.used ?? {})) return {};
   let usages: Quantities[] = [];
-  for (const { resource, usagesOf } of counters)
-    usages = usages.concat(usagesOf(yield* list(resource, namespace)));
+  for (const { resource, usagesOf } of counters) {
+    const read = chargedByContent.some((each) => isSameResource(each, resource)) ? list : listMetadata;
+    usages = usages.concat(usagesOf(yield* read(resource, namespace)));
+  }
   const listed = totals(names, usages);
   if (!amountsMatch(cachedUsage, listed)) yield* requeueAfter(recountIntervalMs);
   return listed;

@@ -5,7 +5,8 @@
 import { createHash, createHmac } from "node:crypto";
 import { createEventRecorder, targetOf } from "#kube/client/event-recorder.ts";
 import type { EventRecorder } from "#kube/client/event-recorder.ts";
-import { queryString, resourcePath } from "#kube/client/paths.ts";
+import { listPages } from "#kube/client/list-pages.ts";
+import { metadataListType, queryString, resourcePath } from "#kube/client/paths.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import type { Action, Controller, Discovery, Page } from "#control-plane/controllers/controller.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
@@ -13,6 +14,7 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ExpressionWarning } from "#kube/kinds/types/admissionregistration-v1.d.ts";
 import type { ListMeta } from "#kube/kinds/types/meta-v1.d.ts";
 import type { CertificateSigner, ManagerOptions } from "./options.ts";
+import { onlyMetadata } from "./shared-view.ts";
 import type { SharedView } from "./shared-view.ts";
 
 export interface ExecutorOptions {
@@ -63,14 +65,8 @@ export class Executor {
         return await client.get(action.resource, action.namespace, action.name);
       case "getPath":
         return await client.getPath(action.path, { query: queryString(action.query) });
-      case "list": {
-        const { namespace, labelSelector } = action;
-        const response = await client.list(action.resource, {
-          ...(namespace === undefined ? {} : { namespace }),
-          ...(labelSelector === undefined ? {} : { labelSelector }),
-        });
-        return response.items;
-      }
+      case "list":
+        return await this.#list(action);
       case "listPage":
         return await this.#listPage(action);
       case "create":
@@ -136,13 +132,28 @@ export class Executor {
     }
   }
 
+  async #list({
+    resource,
+    namespace,
+    labelSelector,
+    isMetadataOnly,
+  }: Action & { type: "list" }): Promise<KubeObject[]> {
+    const objects: KubeObject[] = [];
+    const options = {
+      ...(namespace === undefined ? {} : { namespace }),
+      ...(labelSelector === undefined ? {} : { labelSelector }),
+      isMetadataOnly: isMetadataOnly === true,
+    };
+    for await (const { items } of listPages(this.#options.client, resource, options))
+      for (const item of items) objects.push(isMetadataOnly ? onlyMetadata(resource, item) : item);
+    return objects;
+  }
+
   async #listPage(action: Action & { type: "listPage" }): Promise<Page> {
     const { resource, limit, continue: token = "", isMetadataOnly } = action;
     const { metadata, items } = (await this.#options.client.getPath(resourcePath(resource, undefined), {
       query: queryString({ limit: String(limit), ...(token === "" ? {} : { continue: token }) }),
-      ...(isMetadataOnly && {
-        accept: "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json",
-      }),
+      ...(isMetadataOnly && { accept: metadataListType }),
     })) as { metadata: ListMeta; items: KubeObject[] | null };
     return {
       items: items ?? [],

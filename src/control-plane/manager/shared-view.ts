@@ -9,6 +9,7 @@ import type { View } from "#control-plane/controllers/controller.ts";
 import { viewIndexes } from "#control-plane/controllers/indexes.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import { copyOf } from "#kube/kinds/equality.ts";
+import { apiVersionOf } from "#kube/kinds/object.ts";
 import type { KubeObject, Resource } from "#kube/kinds/object.ts";
 
 export type ChangeHandler = (
@@ -44,7 +45,8 @@ export class SharedView implements View {
     if (this.#informers.has(key)) return;
     const caching = this.#options.cachingOf?.(resource) ?? {
       indexes: viewIndexes,
-      transform: metadataOnly ? onlyMetadata : stripUnusedFields,
+      isMetadataOnly: metadataOnly,
+      transform: metadataOnly ? (object: KubeObject) => onlyMetadata(resource, object) : stripUnusedFields,
     };
     const informer = createInformer({ ...this.#options, resource, ...caching });
     this.#informers.set(key, { resource, informer });
@@ -171,13 +173,17 @@ function stripUnusedFields(object: KubeObject): KubeObject {
     object["spec"] ??= {};
     object["status"] ??= {};
   }
-  if (kind === "ConfigMap" && !readConfigMaps.has(object.metadata.name ?? "")) {
-    delete object["data"];
-    delete object["binaryData"];
-  }
+  if (kind === "ConfigMap" && !readConfigMaps.has(object.metadata.name ?? "")) dropData(object);
   if (kind === "CustomResourceDefinition") object["spec"] = {};
-  if (kind === "Secret" && !readSecretTypes.has(String(object["type"]))) delete object["data"];
+  if (kind === "Secret" && !readSecretTypes.has(String(object["type"]))) dropData(object);
   return object;
+}
+
+function dropData(object: KubeObject): void {
+  delete object["data"];
+  delete object["binaryData"];
+  // `kubectl apply` stores a copy of the data here.
+  delete object.metadata.annotations?.["kubectl.kubernetes.io/last-applied-configuration"];
 }
 
 const keptMetadata = [
@@ -191,11 +197,12 @@ const keptMetadata = [
   "deletionTimestamp",
 ] as const;
 
-function onlyMetadata({ apiVersion, kind, metadata }: KubeObject): KubeObject {
+/** Keeps the fields that garbage collection and deletion need. */
+export function onlyMetadata(resource: Resource, { metadata }: KubeObject): KubeObject {
   const present = keptMetadata.filter((field) => metadata[field] !== undefined);
   return {
-    apiVersion,
-    kind,
+    apiVersion: apiVersionOf(resource),
+    kind: resource.kind,
     metadata: Object.fromEntries(present.map((field) => [field, metadata[field]])),
   } as KubeObject;
 }

@@ -7,17 +7,19 @@ import { parseServedJson } from "#lib/base/exact-json.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { HttpHandler, HttpResponse, HttpUser } from "#lib/base/http.ts";
 import type { Clock, Timer } from "#lib/base/ports.ts";
+import { limitBytesHeader } from "#kube/contracts/paging.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { ListMeta } from "#kube/kinds/types/meta-v1.d.ts";
 import { decodeWatch } from "./watch-stream.ts";
 import { statusError } from "./status-error.ts";
-import { listQuery, queryString, resourcePath } from "./paths.ts";
+import { listQuery, metadataListType, queryString, resourcePath } from "./paths.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import type {
   ApiClient,
   DeleteOptions,
   ListOptions,
   PatchType,
+  ResourceName,
   TypedResource,
   WatchEvent,
   WriteOptions,
@@ -41,6 +43,9 @@ const patchContentTypes: Record<PatchType, string> = {
   apply: "application/apply-patch+yaml",
 };
 
+const pageBytes = 4 << 20;
+const deletedPerRequest = 200;
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const noBody = new Uint8Array(0);
@@ -53,7 +58,12 @@ export function createClient(options: ClientOptions): ApiClient {
 
     list: async (resource, list = {}) =>
       pageOf(
-        await call({ method: "GET", path: resourcePath(resource, list.namespace), query: listQuery(list) }),
+        await call({
+          method: "GET",
+          path: resourcePath(resource, list.namespace),
+          query: listQuery(list),
+          headers: listHeaders(list),
+        }),
       ),
 
     create: async (resource, object, writeOptions = {}) =>
@@ -107,15 +117,7 @@ export function createClient(options: ClientOptions): ApiClient {
         body,
       }),
 
-    async deleteCollection(resource, deleteOptions = {}) {
-      await call({
-        method: "DELETE",
-        path: resourcePath(resource, deleteOptions.namespace),
-        query: { labelSelector: deleteOptions.labelSelector, fieldSelector: deleteOptions.fieldSelector },
-        headers: fenceHeaders(deleteOptions),
-        body: deleteBody(deleteOptions),
-      });
-    },
+    deleteCollection: (resource, deleteOptions = {}) => deleteInPages(call, resource, deleteOptions),
 
     getPath: async (path, get = {}) =>
       await call({
@@ -143,6 +145,24 @@ export function createClient(options: ClientOptions): ApiClient {
       yield* decodeWatch(response.body) as AsyncGenerator<WatchEvent<T>>;
     },
   };
+}
+
+async function deleteInPages(
+  call: ReturnType<typeof createCaller>,
+  resource: ResourceName,
+  deleteOptions: ListOptions & DeleteOptions,
+): Promise<void> {
+  const page: ListOptions = { ...deleteOptions, limit: deletedPerRequest, isMetadataOnly: true };
+  do {
+    const { metadata } = await call<List<KubeObject>>({
+      method: "DELETE",
+      path: resourcePath(resource, deleteOptions.namespace),
+      query: listQuery(page),
+      headers: { ...listHeaders(page), ...fenceHeaders(deleteOptions) },
+      body: deleteBody(deleteOptions),
+    });
+    page.continue = metadata?.continue ?? "";
+  } while (page.continue !== "");
 }
 
 interface List<T> {
@@ -249,6 +269,13 @@ function writeQuery(writeOptions: WriteOptions): Record<string, string | undefin
   return {
     fieldManager: writeOptions.fieldManager,
     dryRun: writeOptions.dryRun === true ? "All" : undefined,
+  };
+}
+
+function listHeaders({ limit, isMetadataOnly }: ListOptions): Record<string, string> {
+  return {
+    ...(limit !== undefined && { [limitBytesHeader]: String(pageBytes) }),
+    ...(isMetadataOnly === true && { accept: metadataListType }),
   };
 }
 

@@ -7,6 +7,7 @@ import { backoffMs } from "#lib/base/backoff.ts";
 import { StatusError, toError } from "#lib/base/errors.ts";
 import type { Clock, Logger, Random } from "#lib/base/ports.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { listPages } from "./list-pages.ts";
 import { ObjectStore } from "./object-store.ts";
 import type { Indexers } from "./object-store.ts";
 import { systemRandom } from "#lib/async/system-clock.ts";
@@ -25,6 +26,8 @@ export interface InformerOptions<T extends KubeObject> {
    * Transforms each object before it is cached, so that unused fields take no memory. The default drops managedFields.
    */
   transform?: (object: T) => T;
+  /** Lists only the metadata. `transform` must then not depend on an object's other fields or kind. */
+  isMetadataOnly?: boolean;
   /** Named index functions for `byIndex`. Each returns the index values of an object. */
   indexes?: Indexers<T>;
   /** A watch is restarted if it delivers no event or bookmark for this long. Defaults to 150 s. */
@@ -164,21 +167,16 @@ class ListWatch<T extends KubeObject> implements IndexedInformer<T> {
   }
 
   async #list(): Promise<void> {
-    const { client, resource } = this.#options;
+    const { client, resource, isMetadataOnly = false } = this.#options;
     const items: T[] = [];
-    let page: { resourceVersion: string; continue?: string } | undefined;
-    do {
-      const list = { ...this.#selection(), limit: 500 };
-      const response: { items: T[]; resourceVersion: string; continue?: string } = await client.list<T>(
-        resource,
-        page?.continue === undefined ? list : { ...list, continue: page.continue },
-      );
-      for (const item of response.items) items.push(this.#prepare(item));
-      page = response;
-    } while (page.continue !== undefined);
-    if (this.#stopped.signal.aborted) return;
-    this.#store.replace(items, Number(page.resourceVersion));
-    this.#resourceVersion = page.resourceVersion;
+    let resourceVersion = "";
+    for await (const page of listPages<T>(client, resource, { ...this.#selection(), isMetadataOnly })) {
+      if (this.#stopped.signal.aborted) return;
+      for (const item of page.items) items.push(this.#prepare(item));
+      ({ resourceVersion } = page);
+    }
+    this.#store.replace(items, Number(resourceVersion));
+    this.#resourceVersion = resourceVersion;
     this.#synced = true;
     this.#markSynced();
   }

@@ -1,6 +1,10 @@
 /** Builds resource paths and query strings for the Kubernetes API. */
 import type { ListOptions, ResourceName } from "./types.ts";
 
+/** An Accept header. An aggregated API server may not support the first type. */
+export const metadataListType =
+  "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
+
 export function resourcePath(
   resource: ResourceName,
   namespace: string | undefined,

@@ -20,7 +20,10 @@ export interface ListOptions {
   namespace?: string;
   labelSelector?: string;
   fieldSelector?: string;
+  /** A page also ends at 4 MiB, so it can have fewer objects. */
   limit?: number;
+  /** Lists only: the items may lack everything but their metadata, including their kind. */
+  isMetadataOnly?: boolean;
   continue?: string;
   resourceVersion?: string;
   /** Watches only: the server ends the watch after this time. */
@@ -103,6 +106,7 @@ export interface Client {
 
 /** The full client. Only the garbage collector, the namespace controller and tools need its extra methods. */
 export interface ApiClient extends Client {
+  /** Deletes one page at a time, so that the deadline and the size of a response do not depend on the collection. */
   deleteCollection(
     resource: ResourceName,
     options?: Pick<ListOptions, "namespace" | "labelSelector" | "fieldSelector"> & DeleteOptions,
