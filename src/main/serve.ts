@@ -34,6 +34,7 @@ import { bypassProxyForCluster } from "#lib/http/proxy-rules.ts";
 import { createLogger } from "#lib/host/logger.ts";
 import { defaultPorts } from "#cluster/state/defaults.ts";
 import type { NodeContext } from "./components/context.ts";
+import { requireUsableDataDirectory } from "./components/data-directory-checks.ts";
 import { DiskReserve } from "./components/disk-reserve.ts";
 import { startLogRotation } from "./components/log-rotation.ts";
 import { migrateNode, openNodeMigrations } from "./data-migrations/migrate-node.ts";
@@ -53,6 +54,7 @@ export async function serve(options: ServeOptions): Promise<void> {
       "badDataDir",
       `there is no node in ${options.dataDir}: run "trivet up" or "trivet join" first`,
     );
+  if (storedIdentity !== undefined) requireUsableDataDirectory(options.dataDir, storedIdentity);
   const usesHost = components === "all" && (storedIdentity === undefined || needsHost(storedIdentity));
   if (usesHost) requireFreeHost(options.dataDir);
   protectDataDirectory(options.dataDir);
@@ -142,7 +144,7 @@ async function startNode(stored: NodeContext, { components, port }: ServeOptions
     ? undefined
     : (await import("./components/dns-frontend.ts")).startDnsFrontend(node);
   const { openDatastore } = await import("./components/datastore.ts");
-  const { explainFailedOpen } = await import("./components/failed-datastore.ts");
+  const { handleFailedStart } = await import("./components/failed-datastore.ts");
   const { currentPki, opening } = await openDatastore(dataDir, identity, logger, apiOnly);
   if (mesh) currentPki.onChange(() => mesh.reloadCredentials());
   const [{ startControlPlane }, replica] = await Promise.all([import("./roles/control-plane.ts"), opening]);
@@ -156,11 +158,7 @@ async function startNode(stored: NodeContext, { components, port }: ServeOptions
     replica,
     currentPki,
   }).catch(async (error: unknown) => {
-    // A component may have failed because it read a corrupt row.
-    const corruption = (await replica.status().catch(() => undefined))?.corruption;
-    if (corruption === undefined) throw error;
-    const message = `failed to start with corrupt data: ${corruption}`;
-    throw await explainFailedOpen(node, new FatalError("corrupt", message, { cause: error }));
+    throw await handleFailedStart(node, replica, error);
   });
 }
 

@@ -61,9 +61,15 @@ export function forgetLastMembership(dataDir: string): void {
  * Returns how to open the replica of a node that has run before, or undefined for a new node. Such a node neither
  * bootstraps a cluster nor uses its join grant again, because it may have voted.
  */
-export function restartMode(dataDir: string, { state }: NodeIdentity): ReplicaOptions["mode"] | undefined {
+export function restartMode(
+  dataDir: string,
+  { name, state }: NodeIdentity,
+): ReplicaOptions["mode"] | undefined {
   const former = readLastMembership(dataDir);
-  if (former !== undefined && former.peers.length > 1) return { type: "restart", former };
+  // The file may be a copy of another member's, and this node must never replace that member.
+  const member = former?.peers.find((each) => each.name === name);
+  if (member !== undefined && former!.peers.length > 1)
+    return { type: "restart", former: { ...former!, member } };
   return state === "ready" ? { type: "restart" } : undefined;
 }
 

@@ -45,6 +45,22 @@ describe("a failure is reported", { concurrency: true }, () => {
   });
 });
 
+test("a request waits while the replica reopens, and is rejected only during a drill", async (t) => {
+  const { settings, onFatal } = setUp(t);
+  const replica = await openInterruptible(settings, logger, { onStatus() {}, onReopened() {}, onFatal });
+  try {
+    const reopened = replica.reopen();
+    assert.throws(() => replica.opened, /restarting to rejoin its cluster/);
+    assert.equal((await replica.backend.range({ key: "/k", serializable: true })).count, 0);
+    await reopened;
+    const outage = replica.outage(0);
+    await assert.rejects(replica.backend.readRevision(), /stopped for a drill/);
+    await outage;
+  } finally {
+    await replica.stop();
+  }
+});
+
 function setUp(t: TestContext) {
   const dataDir = mkdtempSync(join(tmpdir(), "trivet-replica-"));
   t.after(() => rmSync(dataDir, { recursive: true, force: true, maxRetries: 3 }));

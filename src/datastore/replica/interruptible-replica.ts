@@ -1,7 +1,7 @@
 /**
- * Wraps a replica (a node's member of the Raft datastore) so that the failure injection command `trivet drill` can
- * crash and restart it in place. The API server keeps the same backend object, which rejects requests during the
- * outage. A replica that stops for any other reason, or that fails to restart, is reported as failed.
+ * Wraps a replica (a node's member of the Raft datastore) so that it can restart in place, behind the same backend object.
+ * Requests wait while it reopens with a new identity, and are rejected during an outage that `trivet drill` injects. A
+ * replica that stops for any other reason, or that fails to restart, is reported as failed.
  */
 
 import type {
@@ -38,7 +38,9 @@ export class InterruptibleReplica {
   #opened: OpenReplica;
   /** The renewed certificate, or undefined if the initial certificate still applies. */
   #tls: PeerTls | undefined;
-  #down = false;
+  /** Why the replica is not running, while it restarts. */
+  #downReason: string | undefined;
+  #reopening: Promise<void> | undefined;
   #stopped = false;
   #stopLeadership: () => void = () => undefined;
 
@@ -54,16 +56,22 @@ export class InterruptibleReplica {
     this.#attach();
     // A replica reports a failure after it has cleaned up, and the clean-up can fail for the same reason.
     this.#stopWatchdog = everySecond(() => {
-      if (!this.#down && this.#opened.node.replica.stopped)
+      if (this.#downReason === undefined && this.#opened.node.replica.stopped)
         this.#fail(new Error("the replica has stopped unexpectedly"));
     });
   }
 
-  /** Throws ServiceUnavailable during an outage. */
+  /** Throws ServiceUnavailable while the replica restarts. */
   get opened(): OpenReplica {
-    if (this.#down)
-      throw new StatusError("ServiceUnavailable", "the datastore of this node is stopped for a drill");
+    if (this.#downReason !== undefined)
+      throw new StatusError("ServiceUnavailable", `the datastore of this node is ${this.#downReason}`);
     return this.#opened;
+  }
+
+  /** Calls `use` immediately, or once `reopen` has finished. Rejects during an outage. */
+  async withOpened<T>(use: (opened: OpenReplica) => T | Promise<T>): Promise<T> {
+    while (this.#reopening !== undefined) await this.#reopening;
+    return use(this.opened);
   }
 
   /** See `ReplicaHandle.setTls`. Safe to call during an outage. */
@@ -73,9 +81,21 @@ export class InterruptibleReplica {
   }
 
   /** Simulates `kill -9`, waits, and restarts from disk. Resolves when the replica is open again. */
-  async outage(durationMs: number): Promise<void> {
+  outage(durationMs: number): Promise<void> {
+    return this.#interrupt("stopped for a drill", durationMs);
+  }
+
+  /** Restarts from disk, where the replica may find a new member ID and cluster ID. */
+  reopen(): Promise<void> {
+    this.#reopening ??= this.#interrupt("restarting to rejoin its cluster", 0).finally(
+      () => (this.#reopening = undefined),
+    );
+    return this.#reopening;
+  }
+
+  async #interrupt(reason: string, durationMs: number): Promise<void> {
     const { port } = this.opened;
-    this.#down = true;
+    this.#downReason = reason;
     try {
       await this.#restart(port, durationMs);
     } catch (error) {
@@ -108,7 +128,7 @@ export class InterruptibleReplica {
     this.#opened = await this.#open(port, this.#tls);
     // The certificate may have changed while the replica was opening.
     if (this.#tls !== undefined) this.#opened.setTls(this.#tls);
-    this.#down = false;
+    this.#downReason = undefined;
     this.#attach();
   }
 
@@ -124,17 +144,17 @@ export class InterruptibleReplica {
   }
 
   #createBackend(): Backend {
-    const current = () => this.opened.backend;
+    const call = <T>(use: (backend: Backend) => Promise<T>) => this.withOpened(({ backend }) => use(backend));
     return {
-      range: async (request: RangeRequest) => current().range(request),
-      transact: async (transaction: Transaction) => current().transact(transaction),
-      readRevision: async () => current().readRevision(),
-      compact: async (revision: number) => current().compact(revision),
-      watch: (request: WatchRequest, sink: WatchSink): Watch => current().watch(request, sink),
-      status: async () => current().status(),
+      range: (request: RangeRequest) => call((backend) => backend.range(request)),
+      transact: (transaction: Transaction) => call((backend) => backend.transact(transaction)),
+      readRevision: () => call((backend) => backend.readRevision()),
+      compact: (revision: number) => call((backend) => backend.compact(revision)),
+      watch: (request: WatchRequest, sink: WatchSink): Watch => this.opened.backend.watch(request, sink),
+      status: () => call((backend) => backend.status()),
       onLeadership: (callback: (leadership: Leadership) => void) => this.#leadership.watch(callback),
-      leases: remoteLeases(async (call) => runLeaseCall(current().leases, call)),
-      close: async () => current().close(),
+      leases: remoteLeases((lease) => call(({ leases }) => runLeaseCall(leases, lease))),
+      close: () => call((backend) => backend.close()),
     };
   }
 }

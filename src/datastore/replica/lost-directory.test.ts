@@ -28,7 +28,9 @@ test("the first node loses its directory, waits for the others, and replaces its
   for (const state of ["ready", "creating"] as const) {
     await cluster.handle(0).kill();
     rmSync(cluster.dataDir(0), { recursive: true });
-    const replica = await cluster.restart(0, { mode: restartMode(nodeDir, { state } as NodeIdentity)! });
+    const replica = await cluster.restart(0, {
+      mode: restartMode(nodeDir, { name: "node0", state } as NodeIdentity)!,
+    });
     record(await replica.status());
     assert.equal(replica.clusterId, clusterId);
     assert.notEqual(replica.memberId, formerId);

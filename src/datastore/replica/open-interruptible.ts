@@ -45,7 +45,7 @@ export async function openInterruptible(
       return;
     }
     logger.warn("restarting replica", { reason: error.message });
-    replica.outage(0).then(
+    replica.reopen().then(
       () => onReopened(replica),
       (failure: unknown) => onFailure(toError(failure)),
     );

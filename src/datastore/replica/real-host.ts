@@ -1,23 +1,14 @@
 /** Gives a replica the files of its data directory, TLS connections to its peers, and the system clock. */
 
 import { X509Certificate } from "node:crypto";
-import {
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { FatalError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { writeFileAtomicSync } from "#lib/host/files.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { FileStateDirectory } from "#datastore/store/state-directory.ts";
-import { readStoredMeta } from "#datastore/store/meta-table.ts";
+import { correctIdentity, hasLogFiles, membersInStore, repairIdentity } from "./damage/identity-repair.ts";
 import { FileDisk } from "./log/disk.ts";
 import {
   replicaDataFiles,
@@ -25,14 +16,12 @@ import {
   updateReplicaIdentity,
   writeReplicaIdentity,
 } from "./identity-file.ts";
-import type { ReplicaIdentity } from "./identity-file.ts";
 import { TlsTransport } from "./peers/peer-transport.ts";
 import type { TlsTransportOptions } from "./peers/peer-transport.ts";
 import { recoverIfRequested } from "./backup/recover.ts";
 import { realClock, realRandom } from "./real-ports.ts";
 import { querySuccessor } from "./peers/succession.ts";
-import type { KnownMembers, ReplicaOptions } from "./types.ts";
-import { parseClusterState } from "./cluster-state.ts";
+import type { ReplicaOptions } from "./types.ts";
 import { successionSchema } from "./peers/peer-messages.ts";
 import { everySecond } from "./every-second.ts";
 import type { ReplicaDirectory, ReplicaHost } from "./replica-host.ts";
@@ -85,7 +74,13 @@ export function fileDirectory(dataDir: string, ownName: () => string, logger: Lo
       repairIdentity(dataDir, ownName, logger);
       recoverIfRequested(dataDir, logger);
       const identity = readReplicaIdentity(dataDir);
-      if (identity !== undefined) return identity;
+      if (identity !== undefined) {
+        const correction = correctIdentity(identity, membersInStore(dataDir), ownName());
+        if (correction === undefined) return identity;
+        writeFileAtomicSync(corruptionMarker, correction.problem);
+        writeReplicaIdentity(dataDir, correction.identity);
+        return correction.identity;
+      }
       rejectOrphanedLog(dataDir);
       // A first start may have failed before it wrote an identity.
       for (const name of replicaDataFiles) rmSync(join(dataDir, name), { recursive: true, force: true });
@@ -125,45 +120,10 @@ export function fileDirectory(dataDir: string, ownName: () => string, logger: Lo
   };
 }
 
-/** Rewrites a missing or corrupt `replica.json` from the store's member list, if that list has this node. */
-function repairIdentity(dataDir: string, ownName: () => string, logger: Logger): void {
-  try {
-    if (readReplicaIdentity(dataDir) !== undefined) return;
-  } catch (error) {
-    if ((error as Error).cause === undefined) throw error;
-  }
-  const stored = membersInStore(dataDir);
-  const own = stored?.members.find(({ name }) => name === ownName());
-  // A store that has only its first entry is left over from a failed first start.
-  if (stored === undefined || own === undefined || (stored.asOf <= 1 && !hasLogFiles(dataDir))) return;
-  const { clusterId, members: peers, asOf } = stored;
-  const identity: ReplicaIdentity = { format: 1, clusterId, memberId: own.id, peers, asOf };
-  logger.warn("replica.json is missing or corrupt; restoring it from the datastore", { member: own.id });
-  writeReplicaIdentity(dataDir, identity);
-}
-
-function membersInStore(directory: string): (KnownMembers & { clusterId: string }) | undefined {
-  try {
-    const stored = readStoredMeta(join(directory, "state.db"));
-    const cluster = stored?.meta.get("cluster");
-    if (stored === undefined || cluster === undefined) return undefined;
-    const { clusterId, members } = parseClusterState(cluster);
-    return { clusterId, members, asOf: stored.position.index };
-  } catch {
-    // This store is corrupt too. The caller tries its next source.
-    return undefined;
-  }
-}
-
 /** Throws if a directory without an identity contains a log, so that its data is not deleted by mistake. */
 function rejectOrphanedLog(dataDir: string): void {
   // The identity is durable before the first log segment is created.
   if (hasLogFiles(dataDir)) {
     throw new FatalError("badDataDir", `${dataDir} holds a replica's log, but replica.json is missing`);
   }
-}
-
-function hasLogFiles(dataDir: string): boolean {
-  const log = join(dataDir, "log");
-  return statSync(log, { throwIfNoEntry: false }) !== undefined && readdirSync(log).length > 0;
 }

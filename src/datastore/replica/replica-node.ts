@@ -15,6 +15,7 @@ import type { StateDirectory } from "#datastore/store/state-directory.ts";
 import { BackupSource } from "./backup/backup-source.ts";
 import { ClusterView } from "./roles/cluster-view.ts";
 import { CorruptionHandler } from "./damage/corruption-handler.ts";
+import { servePeerRead } from "./damage/peer-reads.ts";
 import { noLeaderError } from "./errors.ts";
 import { MembershipController } from "./roles/membership-controller.ts";
 import { Lessor } from "./lessor.ts";
@@ -119,6 +120,7 @@ export class ReplicaNode {
         admin: (_, body) => this.#onAdmin(body),
         backup: (_, body) => this.backups.serve(body),
         loseCopy: (from) => Buffer.from(String(this.membership.mayDiscardData(formatMemberId(from)))),
+        read: (_, body) => servePeerRead(this.replica, this.view, body),
         lease: (_, body) => this.#lessor.serve(body),
       },
       onCorruption: (error) => this.#corruptionHandler.report(error),

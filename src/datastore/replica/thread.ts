@@ -61,7 +61,7 @@ try {
 
 /** Reopens the replica from its data directory, possibly with a new member ID and cluster ID. */
 async function reopen(interruptible: InterruptibleReplica): Promise<void> {
-  await interruptible.outage(0);
+  await interruptible.reopen();
   postReady(interruptible);
 }
 
@@ -85,7 +85,7 @@ async function handleControl(
 async function dispatch(replica: InterruptibleReplica, method: string, args: unknown[]): Promise<unknown> {
   if (method === "stop") return replica.stop().finally(() => logger.flush());
   if (method === "outage") return replica.outage(args[0] as number);
-  const { opened } = replica;
+  const opened = await replica.withOpened((each) => each);
   const { node } = opened;
   switch (method) {
     case "status":

@@ -1,7 +1,11 @@
-/** Generates and inflicts the ways in which a disk can corrupt a file: a flipped bit, zeros, a truncation or its loss. */
+/**
+ * Generates and inflicts the ways in which a disk can corrupt a file: a flipped bit, zeros, a truncation or its loss. A
+ * file can also be valid but wrong.
+ */
 
 import {
   closeSync,
+  cpSync,
   openSync,
   readdirSync,
   readFileSync,
@@ -69,6 +73,16 @@ export function inflictDamage(directory: string, damage: FileDamage): void {
     writeSync(descriptor, bytes, 0, bytes.length, damage.at);
     closeSync(descriptor);
   }
+}
+
+/** Replaces a file, a subdirectory or the whole directory with its version in `source`, and returns its name. */
+export function replaceWithCopy(directory: string, source: string, random: Random): string {
+  const names = readdirSync(source, { recursive: true, encoding: "utf8" }).toSorted();
+  const choices = [".", ".", "replica.json", "replica.json", "state.db", "log", ...names];
+  const name = choices[random.integer(choices.length)]!;
+  rmSync(join(directory, name), { recursive: true, force: true });
+  cpSync(join(source, name), join(directory, name), { recursive: true });
+  return name;
 }
 
 /** Prefers bytes that are in use: the start of a page, the end of the data, and bytes other than zero. */

@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
+import { setImmediate } from "node:timers/promises";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { writeApiServers } from "#cluster/state/api-servers.ts";
@@ -19,7 +20,7 @@ import { writeDestinationCache } from "#ops/backup/destination-cache.ts";
 import { backupFileName, dailyLabel, nameBackup } from "#ops/backup/names.ts";
 import { composeStatus, replicaWarnings } from "#ops/status/compose-status.ts";
 import { needsRestore } from "#ops/status/node-status.ts";
-import { createCorruptionLogger, explainFailedOpen } from "./failed-datastore.ts";
+import { createCorruptionLogger, explainFailedOpen, handleFailedStart } from "./failed-datastore.ts";
 
 const clusterId = "0123456789abcdef";
 const dayMs = 86_400_000;
@@ -86,6 +87,30 @@ test("a running node reports its corruption, and logs the remedy once if it is t
     replicaWarnings(ofThree).join(),
     /corrupt \(row 7\); the node fetches a new copy automatically/,
   );
+});
+
+test("a failed start keeps a corrupt member running until it has a new copy, unless it is alone", async (t) => {
+  const { node, logged } = setUp(t, ["n1"]);
+  const error = new Error("failed to list");
+  const listeners: ((status: ReplicaStatus) => void)[] = [];
+  const failWith = (status: ReplicaStatus) =>
+    handleFailedStart(
+      node,
+      { status: async () => status, onStatus: (each) => (listeners.push(each), () => undefined) },
+      error,
+    );
+  assert.equal(await failWith(statusOf(["n1", "n2"])), error);
+  assert.match(
+    errorMessage(await failWith(statusOf(["n1"], "row 7"))),
+    /^failed to start with corrupt data: row 7; /,
+  );
+  const waiting = failWith(statusOf(["n1", "n2"], "row 7"));
+  const report = await until(() => listeners[0], "the wait");
+  for (const corruption of [undefined, "row 7"]) report(statusOf(["n1", "n2"], corruption));
+  assert.equal(await Promise.race([waiting, setImmediate("waiting")]), "waiting");
+  report(statusOf(["n1", "n2"]));
+  assert.equal(await waiting, error);
+  assert.deepEqual(logged, ["failed to start with corrupt data: row 7"]);
 });
 
 function setUp(t: TestContext, names: string[]) {

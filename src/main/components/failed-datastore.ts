@@ -1,10 +1,11 @@
 /** Explains a replica's failure or corruption with what the administrator must do, and ends a process without a replica. */
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { isOnlyMember } from "#cluster/state/last-membership.ts";
-import type { ReplicaStatus } from "#datastore/replica/types.ts";
+import type { ReplicaHandle, ReplicaStatus } from "#datastore/replica/types.ts";
 import { withTimeout } from "#lib/async/wait.ts";
 import { exitCodes, FatalError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import { readOnlyProblem } from "./data-directory-checks.ts";
 
 interface FailedNode {
   dataDir: string;
@@ -22,7 +23,7 @@ export async function exitAfterFailure(node: FailedNode, error: Error): Promise<
     const message = needsRestore
       ? `${error.message}; if this error repeats, ${await adviseRestore(node)}`
       : error.message;
-    node.logger.error("fatal datastore error; exiting", { error: message });
+    node.logger.error("fatal datastore error; exiting", { error: readOnlyProblem(node.dataDir) ?? message });
   } finally {
     process.exit(exitCodes.corrupt);
   }
@@ -35,6 +36,33 @@ export async function explainFailedOpen(node: FailedNode, error: unknown): Promi
     ? `${error.message}; ${await adviseRestore(node)}`
     : `${error.message}; the other members have the data, so if this error repeats, run "trivet reset --yes --keep-volumes" and join again`;
   return new FatalError(error.kind, message, { cause: error });
+}
+
+/**
+ * Returns the error with which a failed start ends the process. A component may have failed on a corrupt row. If there
+ * are other members, this waits for the replica to get a new copy: it must keep running to get the permission for that,
+ * and the quorum may need its vote.
+ */
+export async function handleFailedStart(
+  node: FailedNode,
+  replica: Pick<ReplicaHandle, "status" | "onStatus">,
+  error: unknown,
+): Promise<unknown> {
+  const { corruption, members = [] } = (await replica.status().catch(() => undefined)) ?? {};
+  if (corruption === undefined) return error;
+  const message = `failed to start with corrupt data: ${corruption}`;
+  if (members.every(({ name }) => name === node.identity.name))
+    return explainFailedOpen(node, new FatalError("corrupt", message, { cause: error }));
+  node.logger.error("waiting for a new copy of the datastore", { error: message });
+  const replaced = Promise.withResolvers<void>();
+  let isReported = false;
+  const unsubscribe = replica.onStatus((status) => {
+    // The first status may be older than the finding.
+    isReported ||= status.corruption !== undefined;
+    if (isReported && status.corruption === undefined) replaced.resolve();
+  });
+  await replaced.promise.finally(unsubscribe);
+  return error;
 }
 
 /** Returns a callback for the replica's status. It logs the remedy once if the only member runs with corrupt data. */

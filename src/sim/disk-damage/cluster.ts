@@ -34,6 +34,8 @@ export class FileCluster {
       time,
       network,
       random,
+      isRemoved: (id: string) =>
+        this.machines.some(({ replica }) => replica?.node.view.cluster().removed.includes(id)),
       trace: (line: string) => trace(`${time.nowMs.toFixed(0)} ${line}`),
     };
     this.machines = ["n1", "n2", "n3"].map((name) => new FileMachine(name, join(directory, name), world));

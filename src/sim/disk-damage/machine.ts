@@ -2,11 +2,13 @@
 
 import { cpSync, renameSync, rmSync } from "node:fs";
 import type { Clock, Logger } from "#lib/base/ports.ts";
+import { rolledBackError } from "#datastore/replica/damage/rollback-guard.ts";
 import { RejoinRequiredError } from "#datastore/replica/errors.ts";
+import { formatMemberId } from "#datastore/replica/member-id.ts";
 import type { OpenReplica } from "#datastore/replica/open-replica.ts";
 import { openReplica } from "#datastore/replica/open-replica.ts";
 import { fileDirectory } from "#datastore/replica/real-host.ts";
-import type { ReplicaHost } from "#datastore/replica/replica-host.ts";
+import type { ReplicaDirectory, ReplicaHost } from "#datastore/replica/replica-host.ts";
 import type { ReplicaOptions } from "#datastore/replica/types.ts";
 import type { SeededRandom } from "../seeded-random.ts";
 import type { SimulatedTime } from "../simulated-time.ts";
@@ -17,12 +19,15 @@ interface World {
   time: SimulatedTime;
   network: SimulatedNetwork;
   random: SeededRandom;
+  /** Whether a running machine knows that the member was removed or replaced. */
+  isRemoved(memberId: string): boolean;
   trace(line: string): void;
 }
 
 /** Small enough that a short workload fills and compacts several segments. */
 const config = { segmentBytes: 16 << 10, keptLogBytes: 48 << 10, timeoutMs: 3000 };
 const restartDelayMs = 1000;
+const handshakeMs = 10;
 
 export class FileMachine {
   readonly name: string;
@@ -30,6 +35,8 @@ export class FileMachine {
   replica: OpenReplica | undefined;
   /** The errors with which the process has exited or failed to start. */
   readonly exits: Error[] = [];
+  /** While true, the log and the small files cannot be changed, and the replica cannot start. */
+  isReadOnly = false;
   readonly #world: World;
   #incarnation = 0;
 
@@ -81,6 +88,27 @@ export class FileMachine {
     await replica?.abandon();
   }
 
+  #guardWrites(directory: ReplicaDirectory): ReplicaDirectory {
+    const guard = <T extends object>(target: T, ...methods: (keyof T)[]): T => {
+      for (const name of methods) {
+        const original = target[name] as (...args: unknown[]) => unknown;
+        const guarded = (...args: unknown[]): unknown => {
+          if (this.isReadOnly) throw Object.assign(new Error("read-only file system"), { code: "EROFS" });
+          return original.apply(target, args);
+        };
+        Object.assign(target, { [name]: guarded });
+      }
+      return target;
+    };
+    const mount: ReplicaDirectory["mount"] = () => {
+      const { disk, state } = directory.mount();
+      const open = disk.open.bind(disk);
+      disk.open = (name) => guard(open(name), "write");
+      return { disk: guard(disk, "open", "rename", "remove"), state };
+    };
+    return guard({ ...directory, mount }, "load", "markCorrupt", "updateIdentity", "replace");
+  }
+
   #host(): ReplicaHost {
     const { time, network, random } = this.#world;
     const incarnation = this.#incarnation;
@@ -106,13 +134,20 @@ export class FileMachine {
       random,
       logger,
       config,
-      directory: fileDirectory(this.dataDir, () => this.name, logger),
-      listen: async (options) =>
-        Object.assign(new SimulatedTransport({ ...options, address: `${this.name}:1`, network, hooks }), {
+      directory: this.#guardWrites(fileDirectory(this.dataDir, () => this.name, logger)),
+      listen: async (options) => {
+        // The simulated transport has no handshake, in which a peer rejects a replaced member.
+        clock.setTimer(handshakeMs, () => {
+          if (this.#world.isRemoved(formatMemberId(options.id)))
+            options.onRejected(rolledBackError("its member ID was replaced"));
+        });
+        const transport = new SimulatedTransport({ ...options, address: `${this.name}:1`, network, hooks });
+        return Object.assign(transport, {
           port: 1,
           setTls() {},
           close: async () => network.detach(options.id),
-        }),
+        });
+      },
       querySuccessor: async () => undefined,
       everySecond(task) {
         const repeat = (): void => {

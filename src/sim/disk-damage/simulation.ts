@@ -8,7 +8,7 @@ import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { chooseDamage, inflictDamage } from "#datastore/store/file-damage.test-support.ts";
+import { chooseDamage, inflictDamage, replaceWithCopy } from "#datastore/store/file-damage.test-support.ts";
 import { SeededRandom } from "../seeded-random.ts";
 import { Violation } from "../violation.ts";
 import { FileCluster, keys } from "./cluster.ts";
@@ -19,6 +19,8 @@ import { chooseTailDamage } from "./tail-damage.ts";
  * - `running`, `stopped`, `killed`: the state of the member when its file changes.
  * - `needed`: only it and one other member have the last writes. Both crash, and it starts first, with the third.
  * - `unnoticed`: it loses keys and its digests, so only a comparison with the others can tell.
+ * - `older`, `foreign`: it gets a valid file from its own past, perhaps from before it was replaced, or from another member.
+ * - `readOnly`: its file system rejects all writes for a while.
  */
 const moments = [
   "running",
@@ -29,6 +31,9 @@ const moments = [
   "needed",
   "needed",
   "unnoticed",
+  "older",
+  "foreign",
+  "readOnly",
 ] as const;
 
 interface Options {
@@ -99,13 +104,17 @@ class DamageRun {
     await cluster.untilHealthy();
     const victim = random.pick(cluster.machines)!;
     const [healthy, third] = cluster.machines.filter((each) => each !== victim) as [FileMachine, FileMachine];
-    const memberIds = cluster.machines.map(({ replica }) => replica?.memberId);
     const moment = random.pick(moments.filter((each) => this.#options.only?.includes(each) ?? true))!;
     const willLead = random.chance(0.5);
     this.description = `${victim.name}, ${moment}${willLead ? ", the future leader" : ""}`;
+    if (moment === "older") await this.#keepOlderCopy(victim);
+    const memberIds = cluster.machines.map(({ replica }) => replica?.memberId);
     if (moment === "needed") await third.kill();
     for (let count = 1 + random.integer(40); count > 0; count--) await cluster.write(healthy);
-    await this.#inflict(moment, victim, healthy, third);
+    if (moment === "readOnly") await this.#turnReadOnly(victim, healthy);
+    else if (moment === "older") await this.#replaceFile(victim, `${victim.dataDir}.older`);
+    else if (moment === "foreign") await this.#replaceFile(victim, healthy.dataDir);
+    else await this.#inflict(moment, victim, healthy, third);
 
     if (willLead) await this.#tryToLead(victim, healthy);
     for (let round = 0; round < 3; round++) {
@@ -124,6 +133,8 @@ class DamageRun {
     const changed = cluster.machines.filter(({ replica }, at) => replica?.memberId !== memberIds[at]);
     const other = [healthy, third].find((each) => changed.includes(each) || each.exits.length > 0);
     if (other !== undefined) throw new Violation(`${other.name} exited or discarded its data`);
+    if (moment === "readOnly" && changed.length > 0)
+      throw new Violation(`${victim.name} discarded intact data`);
     return changed.length > 0;
   }
 
@@ -149,6 +160,43 @@ class DamageRun {
     if (existsSync(join(victim.dataDir, "damaged")) && cluster.leader === undefined)
       throw new Violation(`${victim.name} discarded its data without a quorum`);
     await healthy.start();
+  }
+
+  async #keepOlderCopy(victim: FileMachine): Promise<void> {
+    const cluster = this.#cluster;
+    cpSync(victim.dataDir, `${victim.dataDir}.older`, { recursive: true });
+    if (this.#random.chance(0.5)) return;
+    this.description += ", replaced since";
+    await cluster.during(victim.stop());
+    rmSync(join(victim.dataDir, "log"), { recursive: true });
+    await victim.start();
+    await cluster.untilHealthy();
+    await cluster.runFor(1000);
+  }
+
+  async #replaceFile(victim: FileMachine, source: string): Promise<void> {
+    const cluster = this.#cluster;
+    // Nothing can reveal a rollback while only this member and a stopped one have a write.
+    await cluster.runFor(200);
+    if (this.#random.chance(0.5)) await cluster.during(victim.stop());
+    else await victim.kill();
+    this.description += `: ${replaceWithCopy(victim.dataDir, source, this.#random)}`;
+    this.#options.trace?.(`-- ${this.description}`);
+    await victim.start();
+  }
+
+  async #turnReadOnly(victim: FileMachine, healthy: FileMachine): Promise<void> {
+    const cluster = this.#cluster;
+    victim.isReadOnly = true;
+    for (let round = 0; round < 3; round++) {
+      await cluster.write(victim, healthy);
+      for (const machine of cluster.machines) await cluster.read(machine);
+      await cluster.runFor(1000);
+    }
+    if (victim.exits.splice(0).length === 0)
+      throw new Violation(`${victim.name} runs although it cannot write`);
+    victim.isReadOnly = false;
+    await cluster.until(() => victim.replica !== undefined, "a restart");
   }
 
   #corruptFile(victim: FileMachine, moment: string): void {

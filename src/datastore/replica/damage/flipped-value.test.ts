@@ -29,7 +29,7 @@ test("a corrupt value is never served, and its replica rejoins with a new copy",
     const isDetected = async () =>
       /^trivet_replica_scrub_damage_total 1$/m.test(await cluster.handle(victim).metrics());
     await until(isDetected, "the scrubber to find the corruption");
-    await assert.rejects(read());
+    await until(isIntact, "the value from another member");
     await until(
       () => Promise.resolve(existsSync(join(cluster.dataDir(victim), "damage.txt"))),
       "the corruption marker",

@@ -49,7 +49,7 @@ test("a member of three discards its corrupt store even if no client reads the r
   assert.equal(await countKey(world, 0, "/victim"), 1);
 });
 
-test("a corrupt member keeps serving the other rows while the quorum depends on it", async () => {
+test("a corrupt member keeps running while the quorum depends on it, and reads the row from another member", async () => {
   const world = await startCluster("voter voter voter");
   world.kill(2);
   corruptRow(world, 1);
@@ -58,11 +58,28 @@ test("a corrupt member keeps serving the other rows while the quorum depends on 
   assert.deepEqual(world.hosts[1]?.fatal, []);
   await world.during(world.node(1).backend.transact(put("/b")));
   assert.equal(await countKey(world, 1, "/a"), 1);
-  await assert.rejects(countKey(world, 1, "/victim"), /the datastore is corrupt/);
+  assert.equal(await countKey(world, 1, "/victim"), 1);
+  world.isolated.add(0);
+  await assert.rejects(countKey(world, 1, "/victim"), {
+    reason: "ServiceUnavailable",
+    message: /is corrupt/,
+  });
+  world.isolated.delete(0);
   world.start(2);
   await world.until(() => world.node(1).replica.stopped, "the corrupt replica to stop", 180_000);
   assert.ok(isCorrupt(world.hosts[1]?.fatal[0]));
   assert.equal(await countKey(world, 2, "/victim"), 1);
+});
+
+test("two members with the same corrupt row both serve it from the third", async () => {
+  const world = await startCluster("voter voter voter");
+  for (const at of [0, 1]) corruptRow(world, at);
+  await world.until(() => world.leader() >= 0, "a leader");
+  const read = (at: number) =>
+    world.during(world.node(at).backend.range({ key: "/", end: "0", paged: true }));
+  const intact = await read(2);
+  assert.equal(intact.count, 3);
+  for (const at of [0, 1]) assert.deepEqual(await read(at), intact);
 });
 
 test("the only voter hands over to its standby before it discards its corrupt store", async () => {

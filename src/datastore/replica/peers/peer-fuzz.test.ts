@@ -65,6 +65,7 @@ const calls: Record<string, Uint8Array[]> = {
   logEnd: [none],
   loseCopy: [none],
   probe: [none],
+  read: [rangeRequestBytes()],
   snapshotFailed: [none],
   constructor: [none],
 };
@@ -95,6 +96,12 @@ const partsToClient: Record<(typeof toClient)[number], (out: ByteWriter) => void
   same: (out) => void out.integer(6),
   piece: (out) => void out.bytes(none),
 };
+
+function rangeRequestBytes(): Uint8Array {
+  const out = new ByteWriter();
+  writeRangeRequest(out, { key: "/", end: "0", revision: 1 });
+  return out.finish();
+}
 
 function errorBytes(): Uint8Array {
   const out = new ByteWriter(64);

@@ -23,6 +23,7 @@ import type { NodeId } from "#datastore/raft/types.ts";
 import { BackendClient } from "./backend-client.ts";
 import { BackendServer } from "./backend-server.ts";
 import type { ClusterView } from "../roles/cluster-view.ts";
+import { readFromPeers } from "../damage/peer-reads.ts";
 import { noLeaderError } from "../errors.ts";
 import type { Frame } from "../peers/frames.ts";
 import { encodeFrame } from "../peers/frames.ts";
@@ -70,7 +71,9 @@ export class NodeBackend implements Backend {
 
   range(request: RangeRequest): Promise<RangeResult> {
     return this.#replicates()
-      ? this.#replica.range(request)
+      ? this.#replica
+          .range(request)
+          .catch((error: unknown) => readFromPeers(this.#replica, this.#view, request, error))
       : this.#remote((remote) => remote.range(request));
   }
 
