@@ -84,7 +84,7 @@ test("reports an invalid change and keeps the last valid settings, even after a 
     return live.current.maxPods;
   };
   assert.equal(await maxPodsAfter("maxPods: 8"), 8);
-  assert.equal(live.current.podPidsLimit, -1);
+  assert.equal(live.current.podPidsLimit, undefined);
   assert.equal(reloader.isFailing, false);
   assert.equal(await maxPodsAfter("maxPods: 1000"), 8);
   assert.equal(reloader.isFailing, true);

@@ -94,7 +94,6 @@ export type AgentSettings = Readonly<
 export const defaultSettings = {
   maxPods: 110,
   podsPerCore: 0,
-  podPidsLimit: -1,
   runtimeRequestTimeout: 120_000,
   nodeStatusMaxImages: 50,
   kubeReserved: {},

@@ -4,6 +4,7 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { runtimeClasses } from "#kube/kinds/resources.ts";
 import type { StartInput } from "../container-starter.ts";
 import type { AgentContext } from "../context.ts";
+import { podPidsLimit } from "../pod-pids.ts";
 import type { IdMapping, SandboxConfig } from "../cri/messages.ts";
 import { sandboxConfig } from "../cri/sandbox-config.ts";
 import { hugePagesFor } from "../hardware/huge-pages.ts";
@@ -157,9 +158,8 @@ async function createSandbox(
     .of(pod.metadata.uid)
     .some(({ cpus }) => cpus.length > 0);
   try {
-    await context.meter.cgroup("create", () =>
-      cgroups.create(pod, context.settings.current.podPidsLimit, hasExclusiveCpus ? 0 : cpuPeriodUs),
-    );
+    const pids = await podPidsLimit(context);
+    await context.meter.cgroup("create", () => cgroups.create(pod, pids, hasExclusiveCpus ? 0 : cpuPeriodUs));
     await cgroups.limitHugePages(pod, hugePagesFor(context.hugePages, pod));
     return await startLimit.forSandbox(async () => {
       // The pod may have waited for its volumes for minutes since the first check.

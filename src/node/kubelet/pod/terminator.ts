@@ -6,12 +6,16 @@ import { gracePeriodSeconds } from "../plan/termination.ts";
 import type { PodReporter } from "./reporter.ts";
 import { stopPod } from "./stopper.ts";
 
+/** A runtime that only restarts is back within this time, and then stops the pod gracefully. */
+const runtimeRestartSeconds = 10;
+
 export class PodTerminator {
   readonly #context: AgentContext;
   readonly #reporter: PodReporter;
   /** The grace period in effect. Undefined until termination begins. */
   #activeGraceSeconds: number | undefined;
   #maxGraceSeconds = Infinity;
+  #firstAttemptMs: number | undefined;
   /** Ends the preStop hooks once a shortened grace period has stopped their containers. */
   #hooks: AbortController | undefined;
 
@@ -30,12 +34,21 @@ export class PodTerminator {
    * grace period.
    */
   async terminate(overrideSeconds: () => Int64 | undefined): Promise<void> {
-    const view = await this.#refresh();
-    this.#reporter.report();
-    this.#activeGraceSeconds = this.#graceSeconds(overrideSeconds());
-    this.#hooks = new AbortController();
-    await stopPod(this.#context, this.#reporter.pod, view, this.#activeGraceSeconds, this.#hooks.signal);
-    await this.#refresh();
+    const { cgroups, clock } = this.#context;
+    const startMs = (this.#firstAttemptMs ??= clock.monotonicMs());
+    try {
+      const view = await this.#refresh();
+      this.#reporter.report();
+      this.#activeGraceSeconds = this.#graceSeconds(overrideSeconds());
+      this.#hooks = new AbortController();
+      await stopPod(this.#context, this.#reporter.pod, view, this.#activeGraceSeconds, this.#hooks.signal);
+      await this.#refresh();
+    } catch (error) {
+      // The runtime starts a process for each signal, which it cannot if this pod holds the last PIDs.
+      const waitSeconds = Math.max(this.#graceSeconds(overrideSeconds()), runtimeRestartSeconds);
+      if (clock.monotonicMs() - startMs >= waitSeconds * 1000) cgroups.kill(this.#reporter.pod.metadata.uid);
+      throw error;
+    }
   }
 
   /** Stops the pod without reporting a terminal phase, so that it can run again. */

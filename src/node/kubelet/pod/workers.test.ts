@@ -196,3 +196,16 @@ test("a restart completes the cleanup of a finished pod that still holds somethi
   await new Promise(setImmediate);
   assert.equal(callsOf("release files").length, 1, "a pod is released only once");
 });
+
+test("a deleted pod that the runtime fails to stop is killed, but only after its grace period", async () => {
+  const { context, workers } = setUp();
+  const { cgroups, runtime, clock } = context as AgentContext & { clock: SimulatedClock };
+  const killedAtMs: number[] = [];
+  const startMs = clock.monotonicMs();
+  cgroups.kill = () => killedAtMs.push(clock.monotonicMs() - startMs);
+  runtime.stopContainer = () => Promise.reject(new Error("fork/exec runc: resource temporarily unavailable"));
+  const deletion = { deletionTimestamp: "2030-01-01T01:00:00Z", deletionGracePeriodSeconds: 20 };
+  workers.run(podOf({}, { uid: "hog", ...deletion }));
+  await clock.runUntil(startMs + 60_000, () => 0);
+  assert.ok(killedAtMs[0]! >= 20_000, `killed at ${killedAtMs.join()}`);
+});

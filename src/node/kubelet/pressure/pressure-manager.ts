@@ -49,6 +49,7 @@ export class PressureManager {
   /** The active warning for each event reason, to suppress duplicates. */
   readonly #warned = new Map<string, string>();
   #enforced: AgentSettings | undefined;
+  #announced: AgentSettings | undefined;
   #collectedAtMs = -Infinity;
   #measuredAtMs = -Infinity;
 
@@ -128,8 +129,9 @@ export class PressureManager {
     this.#warnOnce("FailedNodeAllocatableEnforcement", failures.map(({ message }) => message).join(". "));
     if (failures.length > 0) return;
     // Repeat until all pods are known, because the PID limit may have changed while the kubelet was down.
-    if (current.podPidsLimit <= 0 || this.#options.workers.hasSynced) this.#enforced = current;
-    for (const event of events) this.#options.tell(event);
+    if (this.#options.workers.hasSynced) this.#enforced = current;
+    if (this.#announced !== current) for (const event of events) this.#options.tell(event);
+    this.#announced = current;
   }
 
   close(): void {

@@ -3,6 +3,7 @@ import { writeFile } from "node:fs/promises";
 import type { AgentSettings } from "#node/config/settings.ts";
 import type { CgroupResources } from "../cgroups.ts";
 import type { AgentContext } from "../context.ts";
+import { podPidsLimit } from "../pod-pids.ts";
 import { errorMessage, ignoreErrorCodes } from "#lib/base/errors.ts";
 import { readPidAvailability } from "../node/machine.ts";
 import { reservationOf, reservedBy } from "../plan/allocatable.ts";
@@ -22,11 +23,10 @@ export async function enforceReservations(context: AgentContext, pods: readonly 
   const events = [
     await runAndReport("Node Allocatable", "Updated Node Allocatable limit across pods", async () => {
       await applyLimits(context, cgroups.parent, await allocatableLimits(context, settings), "make");
+      const pids = await podPidsLimit(context);
       // A pod's cgroup may have been removed, or may not exist yet.
       for (const pod of pods)
-        await cgroups
-          .setResources(cgroups.podPath(pod), { pids: settings.podPidsLimit })
-          .catch(ignoreErrorCodes("ENOENT"));
+        await cgroups.setResources(cgroups.podPath(pod), { pids }).catch(ignoreErrorCodes("ENOENT"));
     }),
   ];
   for (const owner of ["system", "kube"] as const) {

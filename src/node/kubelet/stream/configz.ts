@@ -1,16 +1,18 @@
 /** Serves /configz: the settings in effect, as a KubeletConfiguration that Trivet accepts as input. */
 import { kubeletApiVersion, settingsLayout } from "#node/config/settings.ts";
 import type { AgentContext } from "../context.ts";
+import { podPidsLimit } from "../pod-pids.ts";
 import { goDuration } from "../plan/backoff.ts";
 
-export function configuration(
-  { clusterDns, paths, settings }: AgentContext,
+export async function configuration(
+  { cgroups, clusterDns, paths, settings }: AgentContext,
   { containerdSocket }: { containerdSocket: string },
-): object {
+): Promise<object> {
   return {
     apiVersion: kubeletApiVersion,
     kind: "KubeletConfiguration",
     ...encode(settingsLayout, settings.current),
+    podPidsLimit: await podPidsLimit({ cgroups, settings }),
     clusterDNS: clusterDns.servers,
     // These fields are not configurable, but tools in the cluster read them.
     authentication: { anonymous: { enabled: false }, webhook: { enabled: true } },

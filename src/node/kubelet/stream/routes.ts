@@ -216,7 +216,7 @@ function nodeRoutes(context: AgentContext, sources: Sources): KubeletRoute[] {
       access: ["configz", "proxy"],
       isDebugging: true,
       serve: page("/configz", async () => ({
-        kubeletconfig: (await import("./configz.ts")).configuration(context, sources),
+        kubeletconfig: await (await import("./configz.ts")).configuration(context, sources),
       })),
     },
     {
