@@ -3,6 +3,7 @@
  * images, and nodes share images while it exists. Each control-plane node serves the routes that update it.
  */
 import type { HttpHandler, RouteAccess } from "#lib/base/http.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 import { catalogueName, catalogueNamespace, cataloguePath } from "#kube/contracts/shared-images.ts";
 import type { AddonServer, AddonContext } from "./addon.ts";
 
@@ -17,8 +18,8 @@ export function imageSharingAddon(loadRoute: (context: AddonContext) => Promise<
       },
     ],
     async start(context) {
-      let route: Promise<HttpHandler> | undefined;
-      const handler: HttpHandler = async (request) => (await (route ??= loadRoute(context)))(request);
+      const route = new Lazy(() => loadRoute(context));
+      const handler: HttpHandler = async (request) => (await route.get())(request);
       const add = (verb: string, access: RouteAccess) =>
         context.addRoute({ path: `${cataloguePath}/${verb}`, methods: ["POST"], access, handler });
       const removers = [

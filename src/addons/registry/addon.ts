@@ -2,8 +2,8 @@
 import { registryHost, registryPath } from "#kube/contracts/registry.ts";
 import type { AddonServer, ApiExtensions } from "#addons/manager/addon.ts";
 import type { RegistryContext } from "./context.ts";
-import type { Registry } from "./registry.ts";
 import { registryService } from "./service.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 
 /** Tells tools such as Tilt where to push (KEP-1755). */
 const localRegistryHosting = {
@@ -14,20 +14,19 @@ const localRegistryHosting = {
 };
 
 export function registryAddon(api: ApiExtensions, context: RegistryContext): AddonServer {
-  let loaded: Promise<Registry> | undefined;
-  const registry = () => (loaded ??= import("./registry.ts").then(({ Registry }) => new Registry(context)));
+  const registry = new Lazy(async () => new (await import("./registry.ts")).Registry(context));
   // The route is also served while the add-on is disabled, because that is when its data is purged.
   api.addRoute({
     path: `${registryPath}/*`,
     // A role with GET access to all paths must not read the passwords.
     methods: ["POST"],
     access: "rbac",
-    handler: async (request) => (await registry()).handle(request),
+    handler: async (request) => (await registry.get()).handle(request),
   });
   return {
     objects: [registryService],
     defaultObjects: [localRegistryHosting],
-    prepare: async () => (await registry()).prepare(),
-    start: async () => (await registry()).start(),
+    prepare: async () => (await registry.get()).prepare(),
+    start: async () => (await registry.get()).start(),
   };
 }

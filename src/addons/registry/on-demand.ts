@@ -9,6 +9,7 @@ import { addressesIn, registryKey } from "./service.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { registryObject, registryPort } from "#kube/contracts/registry.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
+import { startOnDemand } from "#lib/async/on-demand.ts";
 import type { Informer } from "#kube/client/types.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { readNodeSettings } from "#cluster/state/node-settings.ts";
@@ -31,12 +32,13 @@ export function startRegistryAccessOnDemand(
   // containerd prefers this directory name to "localhost:32000", which is left for administrators to use.
   const hostsDir = join(paths.containerd, "certs.d", `localhost_${registryPort}_`);
   const addresses = () => addressesIn(services.get(registryKey));
-  let access: Promise<NodeAccess> | undefined;
-  function sync(): void {
-    if (access === undefined && addresses().length === 0 && !existsSync(hostsDir)) return;
-    network.setExtraPorts(addresses().includes(identity.address) ? [registryPort] : []);
-    access ??= import("./node-access.ts").then(({ startNodeAccess }) =>
-      startNodeAccess({
+  const access = startOnDemand({
+    name: "connecting the node to the registry",
+    clock,
+    logger,
+    isNeeded: () => addresses().length > 0 || existsSync(hostsDir),
+    start: async () =>
+      (await import("./node-access.ts")).startNodeAccess({
         addresses,
         openAddress: readNodeSettings(paths.dataDir)["localhost-registry-push"]
           ? identity.address
@@ -46,12 +48,14 @@ export function startRegistryAccessOnDemand(
         clock,
         logger,
       }),
-    );
-    void access.then((started) => started.refresh());
-  }
-  void services.whenSynced().then(sync);
-  services.onChange((current, old) => {
-    if ((current ?? old)?.metadata.name === registryObject.name) sync();
+    refresh(started) {
+      network.setExtraPorts(addresses().includes(identity.address) ? [registryPort] : []);
+      started.refresh();
+    },
   });
-  return { close: async () => (await access)?.close() };
+  void services.whenSynced().then(access.trigger);
+  services.onChange((current, old) => {
+    if ((current ?? old)?.metadata.name === registryObject.name) access.trigger();
+  });
+  return access;
 }

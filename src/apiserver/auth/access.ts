@@ -4,6 +4,7 @@
 import { memberTokenPrefix, userTokenPrefix } from "#kube/contracts/users.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
 import type { VerifyNode } from "#lib/tls/server.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
 import { Authenticator } from "./authenticate.ts";
 import type { TokenAuthenticator } from "./authenticate.ts";
@@ -49,12 +50,11 @@ export function createAuthenticator(
 
 /** Loads the authenticator when the first user token arrives. */
 function lazyUserTokens(options: UserTokenOptions, apiAudiences: readonly string[]): TokenAuthenticator {
-  let loaded: Promise<TokenAuthenticator> | undefined;
+  const tokens = new Lazy(async () => (await import("./user-tokens.ts")).userTokens(options, apiAudiences));
   return {
     async authenticate(token, audiences) {
       if (!token.startsWith(userTokenPrefix)) return undefined;
-      loaded ??= import("./user-tokens.ts").then(({ userTokens }) => userTokens(options, apiAudiences));
-      return (await loaded).authenticate(token, audiences);
+      return (await tokens.get()).authenticate(token, audiences);
     },
   };
 }
@@ -63,13 +63,13 @@ function lazyMemberTokens(
   load: () => Promise<TokenAuthenticator>,
   apiAudiences: readonly string[],
 ): TokenAuthenticator {
-  let loaded: Promise<TokenAuthenticator> | undefined;
+  const tokens = new Lazy(load);
   return {
     async authenticate(token, requested) {
       if (!token.startsWith(memberTokenPrefix)) return undefined;
       const audiences = requested.filter((each) => apiAudiences.includes(each));
       if (audiences.length === 0) return { error: "member token is valid only for the API server" };
-      return (await (loaded ??= load())).authenticate(token, audiences);
+      return (await tokens.get()).authenticate(token, audiences);
     },
   };
 }

@@ -6,6 +6,7 @@
 
 import type { Logger } from "#lib/base/ports.ts";
 import { toError } from "#lib/base/errors.ts";
+import { holdDescriptorReserve } from "#lib/host/descriptors.ts";
 import { RejoinRequiredError } from "./errors.ts";
 import { InterruptibleReplica } from "./interruptible-replica.ts";
 import { type ReplicaSettings, realHost } from "./real-host.ts";
@@ -29,6 +30,7 @@ export async function openInterruptible(
   logger: Logger,
   events: InterruptibleEvents,
 ): Promise<InterruptibleReplica> {
+  holdDescriptorReserve();
   // The replica is still unset if a fatal error occurs while it is being opened.
   const ref: { replica?: InterruptibleReplica } = {};
   let onReopened = (replica: InterruptibleReplica): void => events.onReopened(replica);

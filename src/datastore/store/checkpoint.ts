@@ -19,6 +19,7 @@ import { dirname } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { assert } from "#lib/base/assert.ts";
 import { flushPath } from "#lib/host/flush.ts";
+import { withDescriptorReserve } from "#lib/host/descriptors.ts";
 import { isOutOfSpace } from "./tables.ts";
 
 export interface CheckpointEvents {
@@ -215,8 +216,10 @@ export class Checkpointer {
   }
 
   #beginRead(): void {
-    this.#reader ??= new DatabaseSync(this.#path, { readOnly: true });
-    this.#reader.exec("PRAGMA cache_size = 1; BEGIN; SELECT name FROM meta LIMIT 1");
+    withDescriptorReserve(() => {
+      this.#reader ??= new DatabaseSync(this.#path, { readOnly: true });
+      this.#reader.exec("PRAGMA cache_size = 1; BEGIN; SELECT name FROM meta LIMIT 1");
+    });
   }
 
   #endRead(): void {
@@ -240,7 +243,7 @@ const incrementWalGeneration =
   "ON CONFLICT (name) DO UPDATE SET value = CAST(CAST(value AS INTEGER) + 1 AS TEXT)";
 
 function openFile(path: string): FlushedFile {
-  const descriptor = openSync(path, constants.O_RDWR);
+  const descriptor = withDescriptorReserve(() => openSync(path, constants.O_RDWR));
   return {
     get sizeBytes() {
       return fstatSync(descriptor).size;

@@ -9,6 +9,7 @@ import { DatabaseSync } from "node:sqlite";
 import { crc32 } from "node:zlib";
 import { collectAfterLargeValue } from "#lib/host/buffer-collection.ts";
 import { flushPath, flushPathSync } from "#lib/host/flush.ts";
+import { withDescriptorReserve } from "#lib/host/descriptors.ts";
 import { ByteReader, ByteWriter, MalformedError } from "./bytes.ts";
 import { corruptError } from "./corruption.ts";
 import { checkFormat, supportedFormats } from "./format.ts";
@@ -50,7 +51,7 @@ export class SnapshotReader {
     this.position = { ...store.position };
     this.#metadata = store.allMeta();
     this.#remaining.set(0, store.digests.history);
-    [this.#database, this.#statements] = store.reading(() => beginRead(store));
+    [this.#database, this.#statements] = store.reading(() => withDescriptorReserve(() => beginRead(store)));
     this.#release = store.pinValueFiles();
   }
 

@@ -17,6 +17,7 @@ import type { StatementSync } from "node:sqlite";
 import { crc32 } from "node:zlib";
 import { corruptError } from "./corruption.ts";
 import { checkFormat, supportedFormats } from "./format.ts";
+import { withDescriptorReserve } from "#lib/host/descriptors.ts";
 
 export type Statements = Record<keyof typeof queries, StatementSync>;
 
@@ -49,14 +50,16 @@ export type RowHead = Omit<HistoryRow, "value" | "place" | "size" | "previous">;
  * unusable after a power cut, unless the caller has flushed it.
  */
 export function openDatabase(path: string, synchronous: "NORMAL" | "OFF" = "NORMAL"): DatabaseSync {
-  const database = new DatabaseSync(path);
-  try {
-    initialize(database, path, synchronous);
-  } catch (error) {
-    database.close();
-    throw error;
-  }
-  return database;
+  return withDescriptorReserve(() => {
+    const database = new DatabaseSync(path);
+    try {
+      initialize(database, path, synchronous);
+    } catch (error) {
+      database.close();
+      throw error;
+    }
+    return database;
+  });
 }
 
 function initialize(database: DatabaseSync, path: string, synchronous: "NORMAL" | "OFF"): void {

@@ -18,6 +18,7 @@ import { dirname, join } from "node:path";
 import { callbackify, promisify } from "node:util";
 import { flushPath, flushPathSync } from "#lib/host/flush.ts";
 import { hasCode } from "#lib/base/errors.ts";
+import { withDescriptorReserve } from "#lib/host/descriptors.ts";
 import type { ValueDisk } from "./value-files.ts";
 
 /** The maximum number of buffers in one writev call (IOV_MAX). */
@@ -85,7 +86,7 @@ export class FileValueDisk implements ValueDisk {
 
   list(): number[] {
     try {
-      return readdirSync(this.#directory).map(Number);
+      return withDescriptorReserve(() => readdirSync(this.#directory)).map(Number);
     } catch (error) {
       if (hasCode(error, "ENOENT")) return [];
       throw error;
@@ -124,7 +125,7 @@ export class FileValueDisk implements ValueDisk {
     const found = this.#openExisting(file);
     if (found !== undefined) return found;
     mkdirSync(this.#directory, { recursive: true, mode: 0o700 });
-    const descriptor = openSync(this.#pathOf(file), "w+", 0o600);
+    const descriptor = withDescriptorReserve(() => openSync(this.#pathOf(file), "w+", 0o600));
     this.#open.set(file, descriptor);
     this.#created.add(file);
     return descriptor;
@@ -132,7 +133,7 @@ export class FileValueDisk implements ValueDisk {
 
   #openExisting(file: number): number | undefined {
     try {
-      const descriptor = openSync(this.#pathOf(file), "r+");
+      const descriptor = withDescriptorReserve(() => openSync(this.#pathOf(file), "r+"));
       this.#open.set(file, descriptor);
       return descriptor;
     } catch (error) {

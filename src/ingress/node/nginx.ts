@@ -84,13 +84,12 @@ export class Nginx {
       stdio: ["ignore", log, log],
     }).finally(() => closeSync(log));
     child.unref();
-    let exitReason: string | undefined;
-    child.once("exit", (code, signal) => {
-      exitReason = readNewLog().trim().split("\n").at(-1) || `nginx exited with ${signal ?? code}`;
-      this.#onPossibleExit();
-    });
+    child.once("exit", () => this.#onPossibleExit());
     this.#pid = child.pid;
-    await this.#waitUntilServing(configId, () => exitReason);
+    await this.#waitUntilServing(configId, () => {
+      const end = child.signalCode ?? child.exitCode;
+      return end === null ? undefined : readNewLog().trim().split("\n").at(-1) || `nginx exited with ${end}`;
+    });
   }
 
   /** Old workers finish their open connections. If nginx rejects the new configuration, the old one stays in effect. */

@@ -6,8 +6,9 @@ import { existsSync } from "node:fs";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
 import type { Informer } from "#kube/client/types.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
+import { startOnDemand } from "#lib/async/on-demand.ts";
 import { ingressKey, ingressMetadata } from "../names.ts";
-import type { ProxyManager, ProxyManagerOptions } from "./proxy-manager.ts";
+import type { ProxyManagerOptions } from "./proxy-manager.ts";
 
 /**
  * Waits for the add-on's Service in the kubelet's Service informer. Close the result after that informer has stopped.
@@ -19,31 +20,25 @@ export function startIngressOnDemand(
   rulesReady: Promise<unknown>,
 ): Component {
   const hasService = (): boolean => services.get(ingressKey) !== undefined;
-  let manager: Promise<ProxyManager> | undefined;
   let canStart = false;
-  let isClosed = false;
-  function sync(): void {
-    if (!canStart || isClosed) return;
-    if (manager === undefined && !hasService() && !existsSync(options.dir)) return;
-    manager ??= import("./proxy-manager.ts").then(
-      ({ ProxyManager }) => new ProxyManager({ ...options, hasService, clock }),
-    );
-    void manager.then((started) => started.refresh());
-  }
+  const manager = startOnDemand({
+    name: "starting the ingress proxy",
+    clock,
+    logger: options.logger,
+    isNeeded: () => canStart && (hasService() || existsSync(options.dir)),
+    start: async () =>
+      new (await import("./proxy-manager.ts")).ProxyManager({ ...options, hasService, clock }),
+    refresh: (started) => started.refresh(),
+  });
   Promise.all([services.whenSynced(), rulesReady]).then(
     () => {
       canStart = true;
-      sync();
+      manager.trigger();
     },
     () => options.logger.debug("the node stopped before its ingress proxy started"),
   );
   services.onChange((current, old) => {
-    if ((current ?? old)?.metadata.name === ingressMetadata.name) sync();
+    if ((current ?? old)?.metadata.name === ingressMetadata.name) manager.trigger();
   });
-  return {
-    async close() {
-      isClosed = true;
-      await (await manager)?.close();
-    },
-  };
+  return manager;
 }

@@ -151,6 +151,27 @@ export function hasCode(error: unknown, ...codes: string[]): boolean {
   return code !== undefined && codes.includes(code);
 }
 
+/** The resource whose lack a system error reports. Only a fork fails with EAGAIN: Node waits for sockets and pipes. */
+const exhaustedResources: Readonly<Record<string, string>> = {
+  EAGAIN: "PIDs",
+  EMFILE: "file descriptors",
+  ENFILE: "file descriptors",
+  ENOMEM: "memory",
+  ENOSPC: "disk space",
+  EDQUOT: "disk space",
+};
+
+/** Names the resource that has run out, if that caused the error. Such an error says nothing about its subject. */
+export function exhaustedResource(error: unknown): string | undefined {
+  const first = firstAttemptOf(error);
+  if (!(first instanceof Error)) return undefined;
+  return exhaustedResources[errorCode(first) ?? ""] ?? exhaustedResource(first.cause);
+}
+
+export function isExhaustion(error: unknown): boolean {
+  return exhaustedResource(error) !== undefined;
+}
+
 /** Reports that another host is using this node's identity. */
 export function duplicateNodeError(address: string): FatalError {
   return new FatalError(

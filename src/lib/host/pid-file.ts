@@ -5,7 +5,7 @@
 import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import * as v from "valibot";
-import { hasCode } from "#lib/base/errors.ts";
+import { hasCode, isExhaustion } from "#lib/base/errors.ts";
 import { firstRelease } from "#lib/base/old-releases.ts";
 import { version } from "#lib/base/version.ts";
 import { parseJson } from "#lib/base/validate.ts";
@@ -32,7 +32,8 @@ export function processFromPidFile(path: string): NodeProcess | undefined {
   try {
     const content = readFileSync(path);
     record = parseJson(pidFileSchema, content.length > 0 ? content : readFileSync(overflowPath(path)), path);
-  } catch {
+  } catch (error) {
+    if (isExhaustion(error)) throw error;
     return undefined;
   }
   if (record.startTicks !== startTicks(record.pid)) return undefined;

@@ -46,6 +46,7 @@ function openPipe(): { read: number; write: number } {
     .dlopen(null, { pipe2: { arguments: ["pointer", "int32"], return: "int32" } }).functions.pipe2;
   const ends = new Int32Array(2);
   // With valid arguments, the only errors are EMFILE and ENFILE.
-  if (pipe2(ends, closeOnExec) !== 0) throw new Error("failed to create a pipe: too many open files");
+  if (pipe2(ends, closeOnExec) !== 0)
+    throw Object.assign(new Error("failed to create a pipe: too many open files"), { code: "EMFILE" });
   return { read: ends[0]!, write: ends[1]! };
 }

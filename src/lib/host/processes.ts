@@ -1,7 +1,7 @@
 /** Inspects and signals processes that are not children of this one, using /proc. A process can exit at any time. */
 import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { waitUntil } from "#lib/async/wait.ts";
-import { hasCode } from "#lib/base/errors.ts";
+import { hasCode, isExhaustion } from "#lib/base/errors.ts";
 import { execute } from "./subprocess.ts";
 
 /**
@@ -22,7 +22,8 @@ export function environmentOf(pid: number): Record<string, string> {
 function readNulSeparated(pid: number, file: string): string[] {
   try {
     return readFileSync(`/proc/${pid}/${file}`, "utf8").split("\0").slice(0, -1);
-  } catch {
+  } catch (error) {
+    if (isExhaustion(error)) throw error;
     return [];
   }
 }
@@ -93,7 +94,8 @@ export function isMountPointAnywhere(path: string): boolean {
     .some((pid) => {
       try {
         return readFileSync(`/proc/${pid}/mounts`, "utf8").includes(` ${path} `);
-      } catch {
+      } catch (error) {
+        if (isExhaustion(error)) throw error;
         return false;
       }
     });

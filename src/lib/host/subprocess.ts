@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { basename } from "node:path";
 import type { Readable, Writable } from "node:stream";
 import { finished, pipeline } from "node:stream/promises";
-import { hasCode, toError } from "#lib/base/errors.ts";
+import { exhaustedResource, hasCode, toError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { withPipes } from "./pipes.ts";
 import type { Streams } from "./pipes.ts";
@@ -228,7 +228,7 @@ export async function startProcess<const Stdio extends SpawnOptions["stdio"] = [
   options: SpawnOptions & { stdio?: Stdio } = {},
 ): Promise<ChildWith<Stdio>> {
   options.signal?.throwIfAborted();
-  return (await whenSpawned(spawn(program, args, options))) as ChildWith<Stdio>;
+  return (await whenSpawned(program, () => spawn(program, args, options))) as ChildWith<Stdio>;
 }
 
 /** Like `startProcess`, for a module that runs in Node.js with an IPC channel. */
@@ -239,7 +239,7 @@ export async function startModule(
 ): Promise<ChildProcess> {
   options.signal?.throwIfAborted();
   const execArgv = [...process.execArgv, reportStart];
-  const child = await whenSpawned(fork(module, args, { ...options, execArgv }));
+  const child = await whenSpawned(module, () => fork(module, args, { ...options, execArgv }));
   // Node.js hangs forever if it gets a PID, but only some of its threads.
   const { promise, resolve } = Promise.withResolvers<ProcessFailure | number | undefined>();
   const timer = systemClock.setTimer(moduleStartTimeoutMs, () => resolve(timedOut(moduleStartTimeoutMs)));
@@ -255,11 +255,24 @@ export async function startModule(
   );
 }
 
-async function whenSpawned(child: ChildProcess): Promise<ChildProcess> {
-  // Without free descriptors, Node creates no streams.
-  for (const emitter of [child, ...(child.stdio ?? [])]) emitter?.on("error", () => undefined);
-  await once(child, "spawn");
-  return child;
+async function whenSpawned(program: URL | string, start: () => ChildProcess): Promise<ChildProcess> {
+  try {
+    const child = start();
+    // Without free descriptors, Node creates no streams.
+    for (const emitter of [child, ...(child.stdio ?? [])]) emitter?.on("error", () => undefined);
+    await once(child, "spawn");
+    return child;
+  } catch (error) {
+    throw withResource(toError(error), `failed to start ${basename(String(program))}: `);
+  }
+}
+
+/** Replaces a message such as "spawn nft EAGAIN". */
+function withResource(cause: Error, prefix = ""): Error {
+  const resource = exhaustedResource(cause);
+  return resource === undefined
+    ? cause
+    : new Error(`${prefix}the node has run out of ${resource}`, { cause });
 }
 
 /** Describes how a process ended. An exit code is worded as in Go, "exit status 32", which Kubernetes events quote. */
@@ -343,7 +356,7 @@ function toResult(
 }
 
 function startFailure(error: Error): ProcessFailure {
-  if (!hasCode(error, "ENOENT")) return { kind: "start", error };
+  if (!hasCode(error, "ENOENT")) return { kind: "start", error: withResource(error) };
   return { kind: "not-found", error: new Error("executable file not found in $PATH") };
 }
 

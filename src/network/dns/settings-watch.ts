@@ -1,6 +1,7 @@
 /** Watches the ConfigMaps kube-dns and coredns-custom, and reports invalid settings in events. */
-import { errorMessage } from "#lib/base/errors.ts";
+import { errorMessage, isExhaustion } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
+import { retry } from "#lib/async/wait.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { createInformer } from "#kube/client/informer.ts";
 import type { Client, Informer } from "#kube/client/types.ts";
@@ -50,7 +51,14 @@ export function watchSettings(
     const enqueue = (data: ConfigMapData | undefined, map?: ConfigMap): void => {
       pending++;
       queue = queue
-        .then(() => apply(data))
+        .then(() =>
+          retry(async () => apply(data), {
+            clock,
+            timeoutMs: Infinity,
+            intervalMs: 1000,
+            retryOn: isExhaustion,
+          }),
+        )
         .then((problems) => map && report(map, problems))
         .catch((error: unknown) => logger.error(`failed to apply ${name}`, { error: errorMessage(error) }))
         .finally(() => pending--);

@@ -1,6 +1,5 @@
 /** Loads the node side of Trivet's built-in load balancer when the first LoadBalancer Service needs it. */
 import { existsSync } from "node:fs";
-import type { Balancer } from "./start.ts";
 import type { HostReachability } from "#kube/contracts/host-reachability.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { systemClock as clock } from "#lib/async/system-clock.ts";
@@ -11,6 +10,7 @@ import type { Service } from "#network/state/objects.ts";
 import type { NodePaths } from "#cluster/state/paths.ts";
 import { BurstTrigger } from "#lib/async/burst-trigger.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
+import { startOnDemand } from "#lib/async/on-demand.ts";
 
 interface NodeContext {
   identity: NodeIdentity;
@@ -31,16 +31,14 @@ export function startBalancerOnDemand(
 ): Component {
   const services = serviceInformer as Informer<Service>;
   const managed = new Map<string, Service>();
-  let balancer: Promise<Balancer> | undefined;
   let canStart = false;
-  let isClosed = false;
-  const burst = new BurstTrigger(clock, notifyBalancer);
-
-  function notifyBalancer(): void {
-    if (!canStart || isClosed) return;
-    if (balancer === undefined && managed.size === 0 && !existsSync(paths.balancerMark)) return;
-    balancer ??= import("./start.ts").then(({ startBalancer }) =>
-      startBalancer({
+  const balancer = startOnDemand({
+    name: "starting the load balancer",
+    clock,
+    logger,
+    isNeeded: () => canStart && (managed.size > 0 || existsSync(paths.balancerMark)),
+    start: async () =>
+      (await import("./start.ts")).startBalancer({
         client,
         nodeName: identity.name,
         services: managed,
@@ -50,9 +48,9 @@ export function startBalancerOnDemand(
         clock,
         logger,
       }),
-    );
-    void balancer.then((started) => started.trigger());
-  }
+    refresh: (started) => started.trigger(),
+  });
+  const burst = new BurstTrigger(clock, balancer.trigger);
 
   function onServiceChange(service: Service | undefined, old?: Service): void {
     const { namespace, name } = (service ?? old)!.metadata;
@@ -67,15 +65,14 @@ export function startBalancerOnDemand(
   Promise.all([services.whenSynced(), rulesReady]).then(
     () => {
       canStart = true;
-      notifyBalancer();
+      balancer.trigger();
     },
     () => logger.debug("the node stopped before its load balancer started"),
   );
   return {
     async close() {
-      isClosed = true;
       burst.cancel();
-      await (await balancer)?.close();
+      await balancer.close();
     },
   };
 }

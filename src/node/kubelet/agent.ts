@@ -97,7 +97,7 @@ class NodeAgent implements Agent {
   #server: AgentServer | undefined;
   #healthPort: { close(): Promise<void> } | undefined;
   #imageSharing: ImageSharing | undefined;
-  #staticPods: { close(): void } | undefined;
+  #staticPods: { close(): Promise<void> } | undefined;
   #reloader: { isFailing: boolean; close(): void } | undefined;
   #runtimeVersion = "";
   #healthy = false;
@@ -280,7 +280,7 @@ class NodeAgent implements Agent {
     await this.#shutdown.close();
     this.#reloader?.close();
     this.#pressureManager.close();
-    this.#staticPods?.close();
+    void this.#staticPods?.close();
     this.#pods.stop();
     this.#services.stop();
     this.#registration.close();

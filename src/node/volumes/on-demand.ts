@@ -1,6 +1,7 @@
 /** Loads `NodeVolumes` on first use, so that a node without plugin volumes never loads it. */
 import { mkdir, readdir } from "node:fs/promises";
 import { errorMessage, ignoreErrorCodes } from "#lib/base/errors.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 import type { PluginHandler } from "#node/plugin-registry/handshake.ts";
 import type { VolumeContext } from "./context.ts";
 import { ensureCsiNode } from "./csi/csi-node.ts";
@@ -10,7 +11,7 @@ import { pluginVolumesOf } from "./pod-volumes.ts";
 
 export class PluginVolumes {
   readonly #context: VolumeContext;
-  #loading: Promise<NodeVolumes> | undefined;
+  readonly #volumes = new Lazy(() => this.#start());
   #loaded: NodeVolumes | undefined;
   #node: Node | undefined;
   /** The UID of the Node for which the CSINode has been created. */
@@ -29,7 +30,7 @@ export class PluginVolumes {
           error: errorMessage(error),
         }),
       );
-    if ((await readdir(layout.records).catch(ignoreErrorCodes("ENOENT")))?.length) await this.#load();
+    if ((await readdir(layout.records).catch(ignoreErrorCodes("ENOENT")))?.length) await this.#volumes.get();
   }
 
   /** Call with each new version of this node's Node object. Failures are retried with the next version. */
@@ -40,7 +41,7 @@ export class PluginVolumes {
     this.#node = node;
     this.#loaded?.observe(node);
     // An earlier process may have exited before it cleared volumesInUse.
-    if (node.status?.volumesInUse?.length) this.#load().catch(logFailure);
+    if (node.status?.volumesInUse?.length) this.#volumes.get().catch(logFailure);
     if (this.#csiNodeOwnerUid === node.metadata.uid) return;
     this.#csiNodeOwnerUid = node.metadata.uid;
     ensureCsiNode(this.#context, node).catch((error: unknown) => {
@@ -54,7 +55,7 @@ export class PluginVolumes {
    * background, and `onMounted` is called.
    */
   async requestMounts(pod: Pod): Promise<boolean> {
-    return pluginVolumesOf(pod).length === 0 || (await this.#load()).requestMounts(pod);
+    return pluginVolumesOf(pod).length === 0 || (await this.#volumes.get()).requestMounts(pod);
   }
 
   /**
@@ -81,7 +82,7 @@ export class PluginVolumes {
   }
 
   async csiHandler(): Promise<PluginHandler> {
-    return (await this.#load()).csiHandler;
+    return (await this.#volumes.get()).csiHandler;
   }
 
   /** Keeps all mounts, and does not wait for running operations. */
@@ -90,22 +91,12 @@ export class PluginVolumes {
     this.#loaded?.close();
   }
 
-  #load(): Promise<NodeVolumes> {
-    this.#loading ??= import("./node-volumes.ts")
-      .then(async ({ NodeVolumes }) => {
-        const volumes = new NodeVolumes(
-          this.#context,
-          (await this.#context.morePlugins?.(this.#context)) ?? [],
-        );
-        await volumes.start();
-        if (this.#isClosed) volumes.close();
-        else if (this.#node) volumes.observe(this.#node);
-        return (this.#loaded = volumes);
-      })
-      .catch((error: unknown) => {
-        this.#loading = undefined;
-        throw error;
-      });
-    return this.#loading;
+  async #start(): Promise<NodeVolumes> {
+    const { NodeVolumes } = await import("./node-volumes.ts");
+    const volumes = new NodeVolumes(this.#context, (await this.#context.morePlugins?.(this.#context)) ?? []);
+    await volumes.start();
+    if (this.#isClosed) volumes.close();
+    else if (this.#node) volumes.observe(this.#node);
+    return (this.#loaded = volumes);
   }
 }

@@ -6,6 +6,7 @@ import type { ApiServer } from "#apiserver/server/server.ts";
 import { routeName, stateSecret } from "./addresses.ts";
 import { DailyBackups } from "./daily.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
 import { valueIn } from "#kube/contracts/config-key.ts";
 import type { NodeStatus } from "#ops/status/node-status.ts";
@@ -27,21 +28,17 @@ export function startBackups(
   api: Pick<ApiServer, "addRoute" | "registry">,
   options: BackupServiceOptions,
 ): NodeBackups {
-  let loading: Promise<BackupService> | undefined;
   let loaded: BackupService | undefined;
-  const load = (): Promise<BackupService> =>
-    (loading ??= import("./service.ts")
-      .then(async ({ startBackupService }) => (loaded = await startBackupService(options)))
-      .catch((error: unknown) => {
-        loading = undefined;
-        throw error;
-      }));
+  const service = new Lazy(
+    async () => (loaded = await (await import("./service.ts")).startBackupService(options)),
+  );
   const { cache } = storedOf(api.registry.builtIn("", "secrets"));
   const key = `${cache.keyPrefix}${stateSecret.namespace}/${stateSecret.name}`;
-  const controller = async () => (cache.find(key) === undefined ? undefined : (await load()).controller);
+  const controller = async () =>
+    cache.find(key) === undefined ? undefined : (await service.get()).controller;
   const loadIfConfigured = (): void => {
-    if (loading !== undefined || cache.find(key) === undefined) return;
-    load().catch((error: unknown) => {
+    if (service.requested !== undefined || cache.find(key) === undefined) return;
+    service.get().catch((error: unknown) => {
       options.logger.error("failed to start scheduled backups", { error: String(error) });
     });
   };
@@ -51,7 +48,9 @@ export function startBackups(
     path: `/trivet/v1/${routeName}`,
     methods: ["GET", "PUT", "POST"],
     access: "administrators",
-    handler: withStatusErrors(async (request) => json(200, await (await load()).handleRequest(request))),
+    handler: withStatusErrors(async (request) =>
+      json(200, await (await service.get()).handleRequest(request)),
+    ),
   });
   const daily = new DailyBackups({
     ...options,
@@ -90,7 +89,7 @@ export function startBackups(
       unsubscribe();
       unsubscribeFromKeys();
       removeRoute();
-      await Promise.allSettled([loading]);
+      await Promise.allSettled([service.requested]);
       loaded?.close();
     },
   };

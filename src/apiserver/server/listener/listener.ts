@@ -19,6 +19,7 @@ import { InFlightRequests } from "./drain.ts";
 import { http1Server } from "./http1-requests.ts";
 import type { Http1Handlers } from "./http1-requests.ts";
 import { encodeBadRequest, Http2Exchange } from "./http2-requests.ts";
+import { OverflowConnections } from "./overflow.ts";
 import { peerOf } from "./peer.ts";
 import type { RequestBodies } from "./request-bodies.ts";
 
@@ -47,7 +48,11 @@ export async function listen(
   const limits = { ...http2Limits, headerMemory, badRequest: encodeBadRequest };
   const inFlight = new InFlightRequests();
   const http2Connections = new WeakMap<Socket, Http2Connection>();
-  const handlers = chargingResponses(inFlight.counting(baseHandlers), http2Connections);
+  const overflow = new OverflowConnections();
+  const handlers = chargingResponses(
+    inFlight.counting(overflow.refusingCreations(baseHandlers)),
+    http2Connections,
+  );
   const http1 = http1Server(handlers, bodies, headerMemory);
   const sockets = new Set<Socket>();
   const server = tls.createServer({
@@ -69,6 +74,7 @@ export async function listen(
   server.on("secureConnection", (socket) => {
     if (socket.destroyed) return;
     track(socket);
+    overflow.admit(socket);
     socket.on("error", () => socket.destroy());
     socket.setNoDelay(true);
     if (socket.alpnProtocol !== "h2") {
@@ -94,23 +100,7 @@ export async function listen(
   // A node's certificate may be revoked, so a node is authenticated only by its first request.
   connectionGuard.protect(server, (socket) => socket.authorized && peerOf(socket).node === undefined);
   server.on("tlsClientError", (_error, socket) => socket.destroy());
-  await new Promise<void>((resolve, reject) => {
-    server.once("error", (error: NodeJS.ErrnoException) => {
-      const isInUse = error.code === "EADDRINUSE";
-      reject(
-        isInUse
-          ? new FatalError(
-              "portTaken",
-              `port ${options.port} on ${options.host} is in use; choose another with --port`,
-              {
-                cause: error,
-              },
-            )
-          : error,
-      );
-    });
-    server.listen(options.port, options.host, resolve);
-  });
+  await bind(server, options);
   const address = server.address() as AddressInfo;
   const closed = new Promise<void>((resolve) => server.once("close", resolve));
   const close = (): Promise<void> => {
@@ -133,6 +123,26 @@ export async function listen(
     },
     close,
   };
+}
+
+function bind(server: tls.Server, options: ListenOptions): Promise<void> {
+  return new Promise<void>((resolve, reject) => {
+    server.once("error", (error: NodeJS.ErrnoException) => {
+      const isInUse = error.code === "EADDRINUSE";
+      reject(
+        isInUse
+          ? new FatalError(
+              "portTaken",
+              `port ${options.port} on ${options.host} is in use; choose another with --port`,
+              {
+                cause: error,
+              },
+            )
+          : error,
+      );
+    });
+    server.listen(options.port, options.host, resolve);
+  });
 }
 
 /** Charges unauthenticated connections for their responses, and sends GOAWAY to those that are about to expire. */

@@ -2,6 +2,7 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { counter, gauge } from "#lib/base/exposition.ts";
 import type { MetricFamily } from "#lib/base/exposition.ts";
+import { descriptorLimit } from "#lib/host/descriptors.ts";
 
 const startedAtSeconds = performance.timeOrigin / 1000;
 
@@ -25,15 +26,10 @@ export function processFamilies(): MetricFamily[] {
 
 function linuxFamilies(): MetricFamily[] {
   return [
-    gauge("process_max_fds", "Limit on open file descriptors.", maxFiles()),
+    gauge("process_max_fds", "Limit on open file descriptors.", descriptorLimit()),
     gauge("process_open_fds", "Number of open file descriptors.", readdirSync("/proc/self/fd").length),
     gauge("process_virtual_memory_bytes", "Virtual memory of the process in bytes.", virtualBytes()),
   ];
-}
-
-function maxFiles(): number {
-  const line = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"));
-  return Number(line?.[1] ?? Infinity);
 }
 
 function virtualBytes(): number {

@@ -9,6 +9,7 @@ import { dirname, join } from "node:path";
 import { callbackify } from "node:util";
 import { flushPath, flushPathSync } from "#lib/host/flush.ts";
 import { toError } from "#lib/base/errors.ts";
+import { withDescriptorReserve } from "#lib/host/descriptors.ts";
 import type { Disk, DiskFile } from "../ports.ts";
 
 export class FileDisk implements Disk {
@@ -26,12 +27,13 @@ export class FileDisk implements Disk {
   }
 
   list(): string[] {
-    return fs.readdirSync(this.#directory);
+    return withDescriptorReserve(() => fs.readdirSync(this.#directory));
   }
 
   open(name: string): DiskFile {
     const flags = fs.constants.O_RDWR | fs.constants.O_CREAT;
-    return new OpenFile(fs.openSync(join(this.#directory, name), flags, 0o600), this.#isBusy);
+    const descriptor = withDescriptorReserve(() => fs.openSync(join(this.#directory, name), flags, 0o600));
+    return new OpenFile(descriptor, this.#isBusy);
   }
 
   rename(from: string, to: string): void {

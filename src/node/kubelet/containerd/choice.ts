@@ -6,7 +6,7 @@
 import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { FatalError, ignoreErrorCodes } from "#lib/base/errors.ts";
+import { FatalError, ignoreErrorCodes, isExhaustion } from "#lib/base/errors.ts";
 import {
   bundledContainerdDir,
   executableDirectories,
@@ -97,7 +97,7 @@ async function findInstallations(bundledDir: string | undefined): Promise<Instal
   // A broken or partial installation on the host must not stop a node that has the bundled containerd.
   if (host && (!bundled || findExecutableIn(hostDirs, shimName))) {
     const version = await versionOf(host).catch((error: unknown) =>
-      bundled ? undefined : Promise.reject(error),
+      bundled && !isExhaustion(error) ? undefined : Promise.reject(error),
     );
     if (version)
       found.push({ source: "host", program: host, version, searchPath: [...hostDirs, ...ownDirs] });

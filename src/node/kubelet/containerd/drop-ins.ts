@@ -1,20 +1,20 @@
 /** Reads containerd's drop-in files, and finds the ones with which containerd cannot start. */
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { errorMessage, ignoreErrorCodes } from "#lib/base/errors.ts";
+import { errorMessage, ignoreErrorCodes, isExhaustion } from "#lib/base/errors.ts";
 
 export type DropIn = { path: string; text: string } | { path: string; readError: string };
 
 const maxBytes = 2 ** 20;
 
-/** Returns the *.toml files in the order in which they apply. Never rejects. */
+/** Returns the *.toml files in the order in which they apply. Rejects only if a resource has run out. */
 export async function readDropIns(directory: string): Promise<DropIn[]> {
   try {
     const names = (await readdir(directory).catch(ignoreErrorCodes("ENOENT"))) ?? [];
     const paths = names.filter((name) => name.endsWith(".toml")).map((name) => join(directory, name));
     return await Promise.all(paths.sort().map(readDropIn));
   } catch (error) {
-    return [{ path: directory, readError: errorMessage(error) }];
+    return [{ path: directory, readError: faultOf(error) }];
   }
 }
 
@@ -26,7 +26,7 @@ export async function startWithValidDropIns(
   dropIns: readonly DropIn[],
   start: (dropIns: readonly DropIn[]) => Promise<void>,
 ): Promise<string[]> {
-  const failureWith = (files: readonly DropIn[]) => start(files).then(() => undefined, errorMessage);
+  const failureWith = (files: readonly DropIn[]) => start(files).then(() => undefined, faultOf);
   if (dropIns.length > 0 && (await failureWith(dropIns)) === undefined) return [];
   const valid: DropIn[] = [];
   const errors: string[] = [];
@@ -52,6 +52,12 @@ async function readDropIn(path: string): Promise<DropIn> {
     if (!info.isFile() || info.size > maxBytes) throw new Error("not a regular file of at most 1 MiB");
     return { path, text: new TextDecoder("utf-8", { fatal: true }).decode(await readFile(path)) };
   } catch (error) {
-    return { path, readError: errorMessage(error) };
+    return { path, readError: faultOf(error) };
   }
+}
+
+/** Rethrows an error for which no file is at fault. */
+function faultOf(error: unknown): string {
+  if (isExhaustion(error)) throw error;
+  return errorMessage(error);
 }

@@ -16,6 +16,8 @@ import {
   waitForProcessExit,
 } from "#lib/host/processes.ts";
 import { run } from "#lib/host/subprocess.ts";
+import { hasCode } from "#lib/base/errors.ts";
+import { noDescriptorCodes } from "#lib/host/descriptors.ts";
 
 export interface RuntimeProcess {
   pid: number;
@@ -85,14 +87,14 @@ export function isAlive(pid: number): boolean {
 }
 
 export function isListening(socketPath: string): Promise<boolean> {
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const socket = connect(socketPath);
     const end = (result: boolean) => {
       socket.destroy();
       resolve(result);
     };
     socket.on("connect", () => end(true));
-    socket.on("error", () => end(false));
+    socket.on("error", (error) => (hasCode(error, ...noDescriptorCodes) ? reject(error) : end(false)));
   });
 }
 

@@ -300,16 +300,16 @@ class Supervisor implements Containerd {
   }
 
   async #check(): Promise<void> {
-    if (!isAlive(this.pid)) {
-      this.#options.logger.warn("containerd exited; restarting it", { pid: this.pid });
-      this.#sweeper.recordRestart();
-      try {
+    try {
+      if (!isAlive(this.pid)) {
+        this.#options.logger.warn("containerd exited; restarting it", { pid: this.pid });
+        this.#sweeper.recordRestart();
         await this.#launch();
-        this.#failures = 0;
-      } catch (error) {
-        this.#failures++;
-        this.#options.logger.error("failed to restart containerd", { error: String(error) });
       }
+      this.#failures = 0;
+    } catch (error) {
+      this.#failures++;
+      this.#options.logger.error("failed to restart containerd", { error: String(error) });
     }
     this.#watch();
   }

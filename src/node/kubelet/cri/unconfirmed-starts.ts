@@ -39,8 +39,8 @@ export class UnconfirmedStarts {
     }
     if (!pid) return;
     await sleep(shimAbortMs, { clock: this.#clock });
-    // The process is "runc init" until the task starts. With other runtimes, assume that the command has run.
-    const [program = "", firstArg] = commandLineOf(pid);
+    // The process is "runc init" until the task starts. With other runtimes or in doubt, assume that the command has run.
+    const [program = "", firstArg] = await Promise.try(commandLineOf, pid).catch(() => []);
     if (!program.endsWith("runc") || firstArg !== "init") this.#startedAtMs.set(id, this.#clock.nowMs());
   }
 

@@ -10,6 +10,7 @@ import { qosClassOf } from "#kube/kinds/core/pod-requests.ts";
 import type { DeviceReport } from "#kube/contracts/device-report.ts";
 import { devicesAddonAnnotation, isHostDeviceResource } from "#kube/kinds/node/host-device.ts";
 import { StatusError } from "#lib/base/errors.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 import { resourceSlices } from "#kube/kinds/resources.ts";
 import type { PluginHandlers } from "#node/plugin-registry/handshake.ts";
 import type { Node, Pod } from "../types.ts";
@@ -25,7 +26,10 @@ export class NodeHardware {
   };
   readonly #host: HardwareHost;
   readonly #listeners = new AsyncDisposableStack();
-  #loading: Promise<AgentHardware> | undefined;
+  readonly #hardware = new Lazy(async (): Promise<AgentHardware> => {
+    const { AgentHardware } = await import("./agent-hardware.ts");
+    return (this.#loaded = await AgentHardware.open(this.#host, this.#checkpointPath));
+  });
   #loaded: AgentHardware | undefined;
   #hasDevicesAddon: boolean | undefined;
   #closed = false;
@@ -81,7 +85,7 @@ export class NodeHardware {
     if (this.#hasDevicesAddon === wasEnabled) return;
     const loading = this.#hasDevicesAddon
       ? this.#load().then((each) => each.loadHostDevices())
-      : this.#loading;
+      : this.#hardware.requested;
     loading?.then(
       () => this.#loaded?.hostDevices?.refresh(),
       (error: unknown) => {
@@ -105,7 +109,8 @@ export class NodeHardware {
     const hasHostDevices = [...(spec.initContainers ?? []), ...spec.containers].some(({ resources }) =>
       Object.keys(resources?.limits ?? {}).some(isHostDeviceResource),
     );
-    return hasClaims || hasHostDevices ? this.#load() : this.#loading;
+    const isNeeded = hasClaims || hasHostDevices || hasPolicy(this.#host.settings.current);
+    return isNeeded ? this.#load() : this.#hardware.requested;
   }
 
   /** Returns upstream's message if a manager policy forbids resizing the pod. */
@@ -122,7 +127,7 @@ export class NodeHardware {
   async close(): Promise<void> {
     this.#closed = true;
     await this.#listeners.disposeAsync();
-    await this.#loading?.then(
+    await this.#hardware.requested?.then(
       (each) => each.close(),
       () => undefined,
     );
@@ -140,15 +145,7 @@ export class NodeHardware {
 
   #load(): Promise<AgentHardware> {
     if (this.#closed) return Promise.reject(new Error("the kubelet has stopped"));
-    this.#loading ??= import("./agent-hardware.ts")
-      .then(
-        async (module) => (this.#loaded = await module.AgentHardware.open(this.#host, this.#checkpointPath)),
-      )
-      .catch((error: unknown) => {
-        this.#loading = undefined;
-        throw error;
-      });
-    return this.#loading;
+    return this.#hardware.get();
   }
 }
 

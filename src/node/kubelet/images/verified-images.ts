@@ -2,7 +2,9 @@
 import { systemClock } from "#lib/async/system-clock.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import type { RuntimeImage } from "../cri/messages.ts";
-import { errorMessage } from "#lib/base/errors.ts";
+import { errorMessage, hasCode } from "#lib/base/errors.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
+import { noDescriptorCodes } from "#lib/host/descriptors.ts";
 import { isUnavailable } from "../cri/runtime-client.ts";
 import type { RuntimeClient } from "../cri/runtime-client.ts";
 import type { ImageSource } from "../pulls/transfers.ts";
@@ -17,7 +19,10 @@ export class VerifiedImages {
   readonly #logger: Logger;
   /** Whether each image may be used, by image ID. The cache is in memory, so it never outlives a power cut. */
   readonly #checks = new Map<string, Promise<boolean>>();
-  #source: Promise<ImageSource> | undefined;
+  readonly #source = new Lazy<ImageSource>(async () => {
+    const { ResumablePulls } = await import("../pulls/resumable-pulls.ts");
+    return new ResumablePulls(this.#runtime, systemClock, this.#logger);
+  });
 
   constructor(runtime: RuntimeClient, logger: Logger) {
     this.#runtime = runtime;
@@ -32,10 +37,7 @@ export class VerifiedImages {
   async pullImage(...request: Parameters<ImageSource["pullImage"]>): Promise<string> {
     using store = new ImageStore(this.#runtime.socketPath);
     const before = await store.layers();
-    this.#source ??= import("../pulls/resumable-pulls.ts").then(
-      ({ ResumablePulls }) => new ResumablePulls(this.#runtime, systemClock, this.#logger),
-    );
-    const id = await (await this.#source).pullImage(...request);
+    const id = await (await this.#source.get()).pullImage(...request);
     await this.#check(request[0], id, { before });
     return id;
   }
@@ -55,7 +57,7 @@ export class VerifiedImages {
       return true;
     } catch (error) {
       this.#checks.delete(id);
-      if (isUnavailable(error)) throw error;
+      if (isUnavailable(error) || hasCode(error, ...noDescriptorCodes)) throw error;
       this.#logger.warn("failed to verify image", { name, error: errorMessage(error) });
       // A disk that is too full to verify unmarked layers must not stop all pods.
       return !(error instanceof CorruptImageError);

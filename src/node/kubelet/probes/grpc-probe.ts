@@ -1,7 +1,7 @@
 /** Runs a gRPC health probe on a dedicated connection. Messages match upstream. */
 import { connect } from "node:net";
 import { join } from "node:path";
-import { errorMessage } from "#lib/base/errors.ts";
+import { errorMessage, isExhaustion } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { GrpcChannel, methodOf } from "#lib/grpc/channel.ts";
 import { errorDetails, grpcCodeOf } from "#lib/grpc/errors.ts";
@@ -26,8 +26,9 @@ export async function grpcProbe(
   const address = joinHostPort(host, port);
   const within = `within ${goDuration(timeoutMs)}`;
   let hasConnected = false;
+  let socketError: Error | undefined;
   using channel = new GrpcChannel({
-    connect: () => connect({ host, port, noDelay: true }),
+    connect: () => connect({ host, port, noDelay: true }).on("error", (error) => (socketError = error)),
     origin: `http://${address}`,
     maxResponseBytes,
     onConnectionChange: () => (hasConnected = true),
@@ -42,6 +43,8 @@ export async function grpcProbe(
     if (status === "SERVING") return { outcome: "succeeded", message: "" };
     return failed(`service unhealthy (responded with "${status}")`);
   } catch (error) {
+    const shortage = [error, socketError].find(isExhaustion);
+    if (shortage !== undefined) return { outcome: "errored", message: errorMessage(shortage) };
     const code = grpcCodeOf(error);
     if (!hasConnected)
       return failed(`timeout: failed to connect service "${address}" ${within}: context deadline exceeded`);

@@ -11,7 +11,7 @@ import { joinHostPort } from "#lib/base/host-port.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import { openRequest } from "#lib/http/request.ts";
 import type { AnyContainer } from "../types.ts";
-import { connectionError, failed, portNumber } from "./target.ts";
+import { connectionError, failed, failedToConnect, portNumber } from "./target.ts";
 import type { ProbeResult } from "./target.ts";
 
 export interface HttpTarget {
@@ -70,7 +70,7 @@ export async function httpProbe(target: HttpTarget, timeoutMs: number): Promise<
     if (status < 300) return { outcome: "succeeded", message: "" };
     return { outcome: "warning", message: `Probe terminated redirects, Response body: ${body}` };
   } catch (error) {
-    return failed(errorMessage(error));
+    return failedToConnect(error, errorMessage(error));
   }
 }
 

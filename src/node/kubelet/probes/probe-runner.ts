@@ -10,7 +10,7 @@ import { expand } from "../plan/expansion.ts";
 import type { AnyContainer, Probe } from "../types.ts";
 import { grpcProbe } from "./grpc-probe.ts";
 import { httpProbe, httpTarget } from "./http-probe.ts";
-import { connectionError, failed, portNumber } from "./target.ts";
+import { connectionError, failed, failedToConnect, portNumber } from "./target.ts";
 import type { ProbeResult } from "./target.ts";
 
 export interface ProbeRun {
@@ -76,6 +76,6 @@ function tcpProbe(host: string, port: number, timeoutMs: number): Promise<ProbeR
     };
     socket.on("connect", () => end(succeeded));
     socket.on("timeout", () => end(failed(`dial tcp ${joinHostPort(host, port)}: i/o timeout`)));
-    socket.on("error", (error) => end(failed(connectionError(error))));
+    socket.on("error", (error) => end(failedToConnect(error, connectionError(error))));
   });
 }

@@ -1,7 +1,7 @@
 /** Code shared by probes and hooks: port resolution, the result type, and upstream's messages for connection errors. */
 import { getSystemErrorMessage } from "node:util";
 import { joinHostPort } from "#lib/base/host-port.ts";
-import { errorMessage, firstAttemptOf } from "#lib/base/errors.ts";
+import { errorMessage, firstAttemptOf, isExhaustion } from "#lib/base/errors.ts";
 import type { AnyContainer } from "../types.ts";
 
 /** Resolves a port number or name. Throws if the container has no port with that name. */
@@ -37,4 +37,9 @@ export interface ProbeResult {
 
 export function failed(message: string): ProbeResult {
   return { outcome: "failed", message };
+}
+
+/** A probe that the node could not send must not restart the container. */
+export function failedToConnect(error: unknown, message: string): ProbeResult {
+  return { outcome: isExhaustion(error) ? "errored" : "failed", message };
 }

@@ -7,8 +7,8 @@ import type { AgentContext } from "../context.ts";
 import { ImagePuller } from "../image-puller.ts";
 import type { NodeCredentials, SharedImages } from "../image-puller.ts";
 import { VerifiedImages } from "../images/verified-images.ts";
-import type { CredentialProviders } from "./credential-providers.ts";
 import { PullRecords } from "./pull-records.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 
 export interface PullOptions {
   registryLogins?: NodeCredentials;
@@ -23,7 +23,9 @@ export function createNodePuller(
 ): ImagePuller {
   const { client, clock, logger, paths, runtime } = context;
   const settings = () => context.settings.current;
-  let providers: Promise<CredentialProviders> | undefined;
+  const providers = new Lazy(
+    async () => new (await import("./credential-providers.ts")).CredentialProviders(context, directory!),
+  );
   return new ImagePuller(new VerifiedImages(runtime, logger), clock, shared, registryLogins, {
     settings,
     records: new PullRecords({
@@ -34,10 +36,7 @@ export function createNodePuller(
     }),
     async provided(image, pod, onProblem) {
       if (directory === undefined || !existsSync(directory)) return [];
-      providers ??= import("./credential-providers.ts").then(
-        (module) => new module.CredentialProviders(context, directory),
-      );
-      return (await providers).loginsFor(image, pod, onProblem);
+      return (await providers.get()).loginsFor(image, pod, onProblem);
     },
   });
 }

@@ -1,10 +1,10 @@
 /** The entry point for graceful node shutdown. The rest is loaded when a shutdown starts or an inhibitor is needed. */
 import { shutdownPeriods, totalSeconds } from "#node/config/shutdown-periods.ts";
 import { logindDropInPath } from "#lib/host/paths.ts";
+import { startOnDemand } from "#lib/async/on-demand.ts";
 import type { AgentContext } from "../context.ts";
 import type { PodWorkers } from "../pod/workers.ts";
 import type { Node } from "../types.ts";
-import type { Inhibitor } from "./inhibitor.ts";
 
 export interface ShutdownOptions {
   /** Runs before any pod is terminated. It must finish in bounded time and must not reject. */
@@ -27,12 +27,30 @@ const slackSeconds = 30;
 export class Shutdown {
   readonly #context: AgentContext;
   readonly #options: KubeletShutdownOptions;
-  #inhibitor: Promise<Inhibitor> | undefined;
+  readonly #inhibitor: ReturnType<typeof startOnDemand> | undefined;
   #run: Promise<void> | undefined;
 
   constructor(context: AgentContext, options: KubeletShutdownOptions) {
     this.#context = context;
     this.#options = options;
+    const { systemd } = options;
+    const periods = () => shutdownPeriods(context.settings.current);
+    this.#inhibitor =
+      systemd &&
+      startOnDemand({
+        name: "delaying the host's shutdown",
+        clock: context.clock,
+        logger: context.logger,
+        isNeeded: () => periods().length > 0,
+        start: async () =>
+          new (await import("./inhibitor.ts")).Inhibitor({
+            ...context,
+            dropInPath: logindDropInPath(systemd.unit),
+            shutDown: () => this.run(),
+            onCancel: () => systemd.restart(),
+          }),
+        refresh: (started) => started.hold(periods().length > 0 ? totalSeconds(periods()) + slackSeconds : 0),
+      });
   }
 
   get hasBegun(): boolean {
@@ -41,21 +59,7 @@ export class Shutdown {
 
   /** Acquires or releases the inhibitor lock according to the current settings. */
   syncInhibitor(): void {
-    const { systemd } = this.#options;
-    const periods = shutdownPeriods(this.#context.settings.current);
-    if (systemd && periods.length > 0)
-      this.#inhibitor ??= import("./inhibitor.ts").then(
-        ({ Inhibitor }) =>
-          new Inhibitor({
-            ...this.#context,
-            dropInPath: logindDropInPath(systemd.unit),
-            shutDown: () => this.run(),
-            onCancel: () => systemd.restart(),
-          }),
-      );
-    void this.#inhibitor?.then((each) =>
-      each.hold(periods.length > 0 ? totalSeconds(periods) + slackSeconds : 0),
-    );
+    this.#inhibitor?.trigger();
   }
 
   /** Runs the shutdown once. Later calls return the same promise. */
@@ -66,7 +70,7 @@ export class Shutdown {
   }
 
   async close(): Promise<void> {
-    await (await this.#inhibitor)?.close();
+    await this.#inhibitor?.close();
   }
 
   async #shutDown(): Promise<void> {

@@ -2,30 +2,26 @@
 import type { AgentContext } from "../context.ts";
 import { mirroredUid } from "../plan/static-pod.ts";
 import type { Pod } from "../types.ts";
-import type { StaticPods, StaticPodsOptions } from "./static-pods.ts";
+import type { StaticPodsOptions } from "./static-pods.ts";
+import { startOnDemand } from "#lib/async/on-demand.ts";
 
 /** Resolves once the existing static pods have workers. */
 export async function startStaticPods(
   context: AgentContext,
   options: StaticPodsOptions,
-): Promise<{ close(): void }> {
-  let loading: Promise<void> | undefined;
-  let staticPods: StaticPods | undefined;
-  let isClosed = false;
-  const load = () =>
-    (loading ??= import("./static-pods.ts").then(({ StaticPods }) => {
-      if (!isClosed) staticPods = new StaticPods(context, options);
-    }));
-  const loadForPath = () => (context.settings.current.staticPodPath === undefined ? undefined : load());
-  const loadForMirror = (pod: Pod | undefined) => void (pod && mirroredUid(pod) !== undefined && load());
-  context.settings.onChange(() => void loadForPath());
-  options.pods.onChange(loadForMirror);
-  for (const pod of options.pods.list()) loadForMirror(pod);
-  await loadForPath();
-  return {
-    close() {
-      isClosed = true;
-      staticPods?.close();
-    },
-  };
+): Promise<{ close(): Promise<void> }> {
+  const { clock, logger, settings } = context;
+  const start = async () => new (await import("./static-pods.ts")).StaticPods(context, options);
+  const hasPath = () => settings.current.staticPodPath !== undefined;
+  if (hasPath()) {
+    const started = await start();
+    return { close: async () => started.close() };
+  }
+  const isMirror = (pod: Pod | undefined) => pod !== undefined && mirroredUid(pod) !== undefined;
+  const isNeeded = () => hasPath() || options.pods.list().some(isMirror);
+  const staticPods = startOnDemand({ name: "loading static pods", clock, logger, isNeeded, start });
+  settings.onChange(staticPods.trigger);
+  options.pods.onChange((pod) => isMirror(pod) && staticPods.trigger());
+  staticPods.trigger();
+  return staticPods;
 }

@@ -4,11 +4,12 @@
  */
 import { basename } from "node:path";
 import { KeyedMutex } from "#lib/async/keyed-mutex.ts";
-import { waitUntil } from "#lib/async/wait.ts";
-import { errorMessage } from "#lib/base/errors.ts";
+import { retry, waitUntil } from "#lib/async/wait.ts";
+import { errorMessage, isExhaustion } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { restoreDiscardsOfFreeDevices } from "#lib/host/loop-discards.ts";
 import { run } from "#lib/host/subprocess.ts";
+import { Lazy } from "#lib/async/on-demand.ts";
 import type { ApiClient } from "#kube/client/types.ts";
 import { listReplicatedVolumesOn } from "#kube/client/replicated-volumes.ts";
 import type { NodeFencing } from "#node/kubelet/fencing/node-fencing.ts";
@@ -65,7 +66,14 @@ export class NodeReplication {
   readonly #locks = new KeyedMutex();
   #reconciler: CopyReconciler | undefined;
   #handover: VolumeHandover | undefined;
-  #sharing: Promise<NodeSharing> | undefined;
+  readonly #sharing = new Lazy(async () => {
+    const { NodeSharing } = await import("../sharing/node-sharing.ts");
+    return new NodeSharing({
+      ...this.#context,
+      copies: this.#copies,
+      onServerChange: (id) => this.refresh(id),
+    });
+  });
 
   constructor(options: ReplicationOptions, store: VolumeStore) {
     const programs = () => this.#locks.runExclusive(setupLock, () => setUpDrbd(options.packageDir));
@@ -99,14 +107,11 @@ export class NodeReplication {
 
   async close(): Promise<void> {
     this.#stopReconciler();
-    await (await this.#sharing)?.close();
+    await (await this.#sharing.requested)?.close();
   }
 
   sharing(): Promise<NodeSharing> {
-    return (this.#sharing ??= import("../sharing/node-sharing.ts").then(
-      ({ NodeSharing }) =>
-        new NodeSharing({ ...this.#context, copies: this.#copies, onServerChange: (id) => this.refresh(id) }),
-    ));
+    return this.#sharing.get();
   }
 
   hasCopy(id: string): boolean {
@@ -346,7 +351,11 @@ export class NodeReplication {
   #stopIfIdle(): void {
     if (this.#minors.size > 0) return;
     this.#stopReconciler();
-    void this.#locks.runExclusive(setupLock, unloadDrbdIfUnused);
+    this.#locks.runExclusive(setupLock, unloadDrbdIfUnused).catch(this.#warn("unload DRBD"));
+  }
+
+  #warn(action: string): (error: unknown) => void {
+    return (error) => this.#context.logger.warn(`failed to ${action}`, { error: errorMessage(error) });
   }
 
   #stopReconciler(): void {
@@ -359,7 +368,10 @@ export class NodeReplication {
       ...this.#context,
       copies: this.#copies,
       locks: this.#locks,
-      onShared: () => void this.sharing().then((sharing) => sharing.activate()),
+      onShared: () =>
+        void retry(() => this.sharing(), { timeoutMs: Infinity, intervalMs: 1000, retryOn: isExhaustion })
+          .then((sharing) => sharing.activate())
+          .catch(this.#warn("share a volume")),
       onIdle: () => this.#stopIfIdle(),
     }));
   }
