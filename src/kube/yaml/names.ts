@@ -1,5 +1,4 @@
 /** Scans anchors, tags and directives. Each exported function starts at the `&`, `*`, `!` or `%`. */
-import { unescape } from "node:querystring";
 import { blanks } from "./source.ts";
 import type { Source } from "./source.ts";
 
@@ -55,5 +54,6 @@ function scanUri(source: Source, mayBeEmpty: boolean): string {
   const text = source.take(/[\w;/?:@&=+$,.!~*'()[\]%-]*/y);
   if (text === "" && !mayBeEmpty) throw source.error("did not find expected tag URI");
   if (/%(?![\da-f]{2})/i.test(text)) throw source.error("did not find URI escaped octet");
-  return unescape(text);
+  // Only ASCII tags have a meaning, so the octets need not be decoded as UTF-8.
+  return text.replaceAll(/%(..)/g, (_, octet: string) => String.fromCharCode(Number.parseInt(octet, 16)));
 }

@@ -15,7 +15,7 @@ export function resolveScalar({ type, text, tag }: YamlNode): Scalar {
   if (declaredTag === "binary") {
     if (findInvalidBase64Offset(text) !== undefined)
       throw yamlError("!!binary value contains invalid base64 data");
-    return Buffer.from(text, "base64").toString();
+    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(Uint8Array.fromBase64(text));
   }
   if (!["null", "bool", "int", "float", "timestamp"].includes(declaredTag)) return text;
   const value = resolvePlain(text);

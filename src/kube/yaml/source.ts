@@ -2,7 +2,6 @@
  * Decodes a YAML body and provides a cursor over its characters. Handles encodings and line breaks, but not the
  * grammar.
  */
-import { isUtf8 } from "node:buffer";
 
 /** A parse error, with the same message as upstream's YAML library. */
 export class YamlError extends Error {
@@ -20,18 +19,19 @@ export function yamlError(problem: string, line = 0): YamlError {
 /** Decodes UTF-8, or UTF-16 with a byte order mark, which Windows PowerShell writes. */
 export function decodeText(bytes: Uint8Array): string {
   const mark = ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
-  if (mark !== 0xfffe && mark !== 0xfeff) {
-    if (!isUtf8(bytes)) throw yamlError(utf8Problem(bytes));
-    return utf8.decode(bytes);
+  const decoder =
+    mark === 0xfffe || mark === 0xfeff
+      ? new TextDecoder(mark === 0xfffe ? "utf-16le" : "utf-16be", { fatal: true })
+      : utf8;
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    if (decoder === utf8) throw yamlError(utf8Problem(bytes));
+    throw yamlError(bytes.length % 2 === 1 ? "incomplete UTF-16 character" : "invalid low surrogate area");
   }
-  if (bytes.length % 2 === 1) throw yamlError("incomplete UTF-16 character");
-  const units = Buffer.from(bytes.subarray(2));
-  const text = (mark === 0xfeff ? units.swap16() : units).toString("utf16le");
-  if (!text.isWellFormed()) throw yamlError("invalid low surrogate area");
-  return text;
 }
 
-const utf8 = new TextDecoder();
+const utf8 = new TextDecoder("utf-8", { fatal: true });
 
 function utf8Problem(bytes: Uint8Array): string {
   for (let at = 0; at < bytes.length; at++) {

@@ -92,8 +92,8 @@ function foldLines(text: string, indent: number, prefix: string, value: string):
   };
   for (let at = 0; at < text.length; at++) {
     const char = text[at] ?? "";
-    const isSingleBlank =
-      char === " " && text[at - 1] !== " " && text[at + 1] !== " " && at > 0 && at < text.length - 1;
+    // A reader drops the spaces and tabs on both sides of a fold.
+    const isSingleBlank = char === " " && at > 0 && /^[^ \t] [^ \t]$/.test(text.slice(at - 1, at + 2));
     if (!isSingleBlank) {
       word += char;
       continue;
