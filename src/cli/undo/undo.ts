@@ -16,19 +16,17 @@ import { formatTime } from "#ops/undo/plan/moment.ts";
 import { matchesSelection } from "#ops/undo/plan/selection.ts";
 import type { Step } from "#ops/undo/plan/step.ts";
 import { formatCount, unavailableNote } from "#ops/undo/plan/step.ts";
-import { dryRunPlan } from "#ops/undo/dry-run.ts";
+import type { PreparedUndo } from "#ops/undo/prepare.ts";
+import { prepareUndo } from "#ops/undo/prepare.ts";
 import { nameOf, reportSteps, formatSteps, summarize } from "#ops/undo/report.ts";
 import { json, printable } from "../shared/output.ts";
-import type { HistorySource, PlanInputs } from "#ops/undo/plan-inputs.ts";
-import { gatherPlanInputs } from "#ops/undo/plan-inputs.ts";
-import type { VolumeTrash } from "#ops/undo/volume-trash.ts";
-import { withVolumeData } from "#ops/undo/volume-trash.ts";
+import type { HistorySource } from "#ops/undo/plan-inputs.ts";
 import { localVolumeTrash } from "#storage/local/trash.ts";
 import { readRunMarker, runMarkerPath, writeRunMarker } from "#ops/undo/unfinished-run.ts";
 import type { CommandContext } from "../shared/context.ts";
 import { listDeletions } from "./deletions.ts";
 import type { UndoFlags, Verb } from "#ops/undo/request.ts";
-import { isListRequest, buildUndoPlan } from "#ops/undo/request.ts";
+import { isListRequest } from "#ops/undo/request.ts";
 import { loadBackupHistory, loadJournalHistory } from "#ops/query/history-source.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
 
@@ -72,12 +70,8 @@ async function undo(
     revision: "journal" in history ? history.journal.end.revision : 0,
     timeMs: Date.now(),
   };
-  const clusterState = await gatherPlanInputs(client, history, words, flags);
-  const plan = buildUndoPlan(verb, flags, history, clusterState, runStart);
-  const trash = localVolumeTrash(client);
-  const planned = await withVolumeData(trash, clusterState.timeline, plan.steps);
-  const steps = await dryRunPlan(clusterState, planned, flags.force === true);
-  const hints = [...clusterState.warnings, ...plan.hints];
+  const sources = { client, history, trash: localVolumeTrash(client) };
+  const { inputs: clusterState, steps, hints } = await prepareUndo(sources, { verb, words, flags }, runStart);
   if (interrupted !== undefined)
     hints.unshift(`Resuming the ${verb} started at ${formatTime(runStart.timeMs)}.`);
   const reports = reportSteps(
@@ -103,7 +97,7 @@ async function undo(
     if (flags.yes !== true)
       await requireConfirmation(`${summary}. Continue?`, `${summary}: confirm with "--yes"`);
     await writeRunMarker(note, runStart);
-    failures = await applySteps(context, { ...clusterState, trash }, pendingSteps, flags.timeout * 1000);
+    failures = await applySteps(context, clusterState, pendingSteps, flags.timeout * 1000);
     if (failures.size < pendingSteps.length)
       printLines(
         `${summarize(
@@ -130,7 +124,7 @@ async function undo(
 
 async function applySteps(
   { progress }: CommandContext,
-  clusterState: PlanInputs & { trash: VolumeTrash },
+  clusterState: PreparedUndo["inputs"],
   steps: readonly GuardedStep[],
   timeoutMs: number,
 ): Promise<Map<Step, string>> {

@@ -13,16 +13,19 @@ import type { HistorySource, PlanInputs } from "./plan-inputs.ts";
 
 export type Verb = "undelete" | "rollback";
 
-export interface UndoFlags extends SelectionFlags {
-  dataDir: string;
-  all?: boolean;
+export interface PlanFlags extends SelectionFlags {
   at?: string;
   to?: string;
   since?: string;
-  from?: string;
-  passphraseFile?: string;
   prune?: boolean;
   force?: boolean;
+}
+
+export interface UndoFlags extends PlanFlags {
+  dataDir: string;
+  all?: boolean;
+  from?: string;
+  passphraseFile?: string;
   dryRun?: boolean;
   yes?: boolean;
   timeout: number;
@@ -51,7 +54,7 @@ export function isListRequest(verb: Verb, args: readonly string[], flags: UndoFl
 /** `runStart` is the reference point for relative ages and for "the last change". */
 export function buildUndoPlan(
   verb: Verb,
-  flags: UndoFlags,
+  flags: PlanFlags,
   source: HistorySource,
   { selection, timeline }: PlanInputs,
   runStart: Point,

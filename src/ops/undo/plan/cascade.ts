@@ -8,7 +8,7 @@ import { accountOfToken } from "./special-kinds.ts";
 import { isUnfinished } from "./step.ts";
 import type { Change, Timeline } from "./timeline.ts";
 import { keptVersions, knownBefore } from "./timeline.ts";
-import { retainedVolumeOf } from "./volumes.ts";
+import { retainedVolumeOf, withLastBinding } from "./volumes.ts";
 
 /** An object as it was at a revision. */
 export interface Root {
@@ -40,7 +40,7 @@ export function withCascade(
     enqueue(idOf(root));
     for (const object of queue) {
       if (found.has(idOf(object))) continue;
-      found.set(idOf(object), object);
+      found.set(idOf(object), withLastBinding(timeline, object));
       for (const key of ownKeysOf(object)) for (const id of dependents.get(key) ?? []) enqueue(id);
     }
   }

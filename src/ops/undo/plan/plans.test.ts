@@ -148,6 +148,17 @@ test("a PVC is restored with its volume only if the volume still has its data", 
   }
 });
 
+test("a PVC that is restored from before its binding still gets its volume", () => {
+  const unbound = object("PersistentVolumeClaim", "data", { spec: {} });
+  const bound = { ...unbound, spec: { volumeName: "disk" } };
+  const volume = object("PersistentVolume", "disk", { spec: { persistentVolumeReclaimPolicy: "Retain" } });
+  const timeline = timelineOf(unbound, volume, bound, [bound], [volume]);
+  for (const plan of [undelete(timeline, "pvc data", { at: 1 }), rollback(timeline, "pvc data", { at: 1 })]) {
+    assert.equal(describeSteps(plan), "create disk, create data");
+    assert.deepEqual(plan.steps[0]!.object["spec"], bound.spec);
+  }
+});
+
 test("a rollback undoes neither the failover nor the conversion of a replicated volume", () => {
   function volumeOn(node: string, annotations: Record<string, string> = { [primaryAnnotation]: node }) {
     const matchExpressions = [{ key: "kubernetes.io/hostname", operator: "In", values: [node] }];

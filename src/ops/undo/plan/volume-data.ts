@@ -124,7 +124,7 @@ function reviseExistingClaim(step: Step, { data, step: { object: volume } }: Vol
   return withDataNote(step, `the PVC had volume ${volume.metadata.name}, but ${describeData(data)}${advice}`);
 }
 
-/** A dashboard user who cannot list PersistentVolumes does not get their history either. */
+/** The history may have a gap where the volume was deleted, while the node still has its data. */
 function noteHiddenVolume(timeline: Timeline, driver: TrashDriver, step: Step): Step {
   const { action, past } = step;
   if (action !== "create" || past?.metadata.annotations?.[provisionerAnnotation] !== driver.name) return step;
@@ -132,7 +132,7 @@ function noteHiddenVolume(timeline: Timeline, driver: TrashDriver, step: Step): 
   if (name === undefined || timeline.current(id) || timeline.lastDeletion(id)) return step;
   return withDataNote(
     step,
-    `volume ${name} is not in the history that you can access, so the PVC requests a new, empty volume; if "trivet volumes" lists the old one, an administrator can restore it`,
+    `volume ${name} is not in the history, so the PVC requests a new, empty volume; first check whether "trivet volumes" lists the old one`,
   );
 }
 

@@ -3,10 +3,15 @@
  * objects, so each step has a note that tells the user what happens to the data. `volume-data.ts` revises the
  * steps of local volumes, whose nodes may have kept the data.
  */
-import type { PersistentVolumeClaimSpec, PersistentVolumeSpec } from "#kube/kinds/types/core-v1.d.ts";
+import type {
+  PersistentVolumeClaimSpec,
+  PersistentVolumeSpec,
+  PodSpec,
+} from "#kube/kinds/types/core-v1.d.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { isRetained, specOf } from "./data-graph.ts";
-import { toId, typeOf } from "./identity.ts";
+import type { DataGraph } from "./data-graph.ts";
+import { isRetained, specOf, withSpec } from "./data-graph.ts";
+import { idOf, toId, typeOf } from "./identity.ts";
 import type { Step } from "./step.ts";
 import type { Timeline } from "./timeline.ts";
 
@@ -19,6 +24,36 @@ export function prepareClaim(step: Step, timeline: Timeline): void {
   for (const key of Object.keys(annotations)) if (bindingAnnotation.test(key)) delete annotations[key];
   step.dataNote = prepareBinding(step, timeline);
   step.notes.push(step.dataNote);
+}
+
+/** Gives a PVC from before its binding the volume that it had when it was deleted. Returns other objects unchanged. */
+export function withLastBinding(timeline: Timeline, past: KubeObject): KubeObject {
+  if (typeOf(past) !== "PersistentVolumeClaim" || volumeNameOf(past) !== undefined) return past;
+  const last = timeline
+    .changesOf(idOf(past))
+    .find(({ type, identity }) => type === "deleted" && identity.metadata.uid === past.metadata.uid)
+    ?.before();
+  if (last === undefined || volumeNameOf(last) === undefined) return past;
+  const { volumeName, storageClassName } = specOf<PersistentVolumeClaimSpec>(last);
+  return withSpec(past, { volumeName, storageClassName });
+}
+
+/** Names the pods that keep a PVC terminating, because the PVC cannot be restored before they are gone. */
+export function noteMountedClaim(graph: DataGraph, step: Step): Step {
+  const { action, live } = step;
+  if (action !== "create" || live === undefined || typeOf(live) !== "PersistentVolumeClaim") return step;
+  const { namespace, name } = live.metadata;
+  const pods = graph.objects
+    .filter((each) => typeOf(each) === "Pod" && each.metadata.namespace === namespace)
+    .filter((pod) => pod.metadata.deletionTimestamp === undefined)
+    .filter((pod) => {
+      const { nodeName, volumes = [] } = specOf<PodSpec>(pod);
+      return nodeName && volumes.some((each) => each.persistentVolumeClaim?.claimName === name);
+    })
+    .map(({ metadata }) => metadata.name);
+  if (pods.length === 0) return step;
+  const note = `the PVC is still in use, so its deletion cannot finish: after you confirm, run "kubectl -n ${namespace} delete pod ${pods.join(" ")}"`;
+  return { ...step, notes: [...step.notes, note] };
 }
 
 /** Reports a PVC that was recreated without its former volume, as a StatefulSet does. Returns undefined for others. */
