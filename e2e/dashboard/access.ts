@@ -10,28 +10,34 @@ import type { AddressInfo } from "node:net";
 import type { TestContext } from "node:test";
 import { test } from "node:test";
 import { readKubeconfig } from "#kube/client/kubeconfig.ts";
+import { nodes, roleBindings, serviceAccounts } from "#kube/kinds/resources.ts";
 import type { ChangeHistory } from "#dashboard/protocol.ts";
 import { shellPath } from "#dashboard/protocol.ts";
 import { kubectlPath, skipUnlessSlow } from "../harness/harness.ts";
 import { Visitor } from "./browser.ts";
 import { retype } from "./editing.ts";
 import type { DashboardFixture } from "./fixture.ts";
-import { password, tokenOf } from "./shop.ts";
+import { editorToken, object, password, tokenOf } from "./shop.ts";
 
 export function accessCases(fixture: DashboardFixture): void {
   test("a Secret's values are hidden until the user reveals them", async () => {
     const { alice } = fixture;
+    await fixture.kubectl.api.apply(
+      object("v1", "Secret", "database", { data: { password: btoa(password), key: "/wD+" } }),
+    );
     await alice.go("object/secrets/shop/database");
     await alice.page.getByRole("button", { name: "Show password" }).waitFor();
     assert.doesNotMatch(await alice.page.content(), new RegExp(`${password}|${btoa(password)}`));
     await alice.press("Show password");
     await alice.sees(password);
+    await alice.press("Show key");
+    await alice.sees("/wD+");
     await alice.inspect();
     await alice.page.getByRole("link", { name: "YAML" }).click();
     await alice.sees("The YAML is hidden because it contains the Secret's values.");
   });
 
-  test("the dashboard's ServiceAccount is read-only, and its token is not stored in plain text", async () => {
+  test("the dashboard's ServiceAccount is read-only, and its token is not stored in plain text", async (t) => {
     const token = await tokenOf(fixture.kubectl, "trivet-dashboard", "kube-system");
     const viewer = await Visitor.of(fixture.browser, fixture.server);
     const { page } = viewer;
@@ -53,6 +59,14 @@ export function accessCases(fixture: DashboardFixture): void {
     await page.getByRole("slider").press("Home");
     await viewer.sees("shop/settings");
     assert.equal(await page.getByText(/shop\/database|Undelete|Roll back/).count(), 0);
+
+    // The check is offered only for several nodes.
+    await fixture.kubectl.api.apply({ apiVersion: "v1", kind: "Node", metadata: { name: "absent" } });
+    t.after(() => fixture.kubectl.api.delete(nodes, "absent"));
+    await viewer.go();
+    await viewer.press("Check");
+    await viewer.sees("Deployment shop/web", ".risks");
+    await viewer.inspect();
     await viewer.press("Sign out");
     await page.getByLabel("Token").waitFor();
     await viewer.close();
@@ -68,6 +82,33 @@ export function accessCases(fixture: DashboardFixture): void {
     await fixture.trivet("users", "revoke", "carol");
     await carol.sees("Your session has expired");
     await carol.close();
+  });
+
+  test("a Secret leaves the page when its reader is revoked or loses the permission", async (t) => {
+    const { kubectl } = fixture;
+    const dave = await Visitor.of(fixture.browser, fixture.server);
+    t.after(() => dave.close());
+    async function revealSecret(): Promise<void> {
+      await dave.signIn(await editorToken(kubectl));
+      await dave.press("Show password");
+      await dave.sees(password);
+    }
+    await dave.go("object/secrets/shop/database");
+    await revealSecret();
+    await kubectl.api.delete(serviceAccounts, "shop/dave");
+    await dave.sees("Your session has expired");
+    assert.doesNotMatch(await dave.page.content(), new RegExp(`${password}|database`));
+    await dave.inspect();
+
+    await revealSecret();
+    await kubectl.api.delete(roleBindings, "shop/dave");
+    // Hiding the tab restarts the watch, as its timeout would within a minute.
+    for (const value of [true, false])
+      await dave.page
+        .evaluate(`Object.defineProperty(document, "hidden", { value: ${value}, configurable: true });
+        document.dispatchEvent(new Event("visibilitychange"))`);
+    await dave.sees('cannot get resource "secrets"');
+    assert.doesNotMatch(await dave.page.content(), new RegExp(password));
   });
 
   test("unsaved edits survive an expired session", async () => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
 import axe from "axe-core";
-import type { Browser, BrowserContextOptions, Page } from "playwright-core";
+import type { Browser, BrowserContextOptions, Locator, Page } from "playwright-core";
 import { chromium } from "playwright-core";
 import { needs } from "#lib/testing/needs.test-support.ts";
 import { waitTimeoutMs } from "../harness/harness.ts";
@@ -85,6 +85,19 @@ export class Visitor {
       .getByRole("button", { name, exact: true })
       .first()
       .click();
+  }
+
+  /** Clicks Undelete or Roll back, confirms the plan, and waits for the result. */
+  async undo(name: string, result: string | RegExp, within: Page | Locator = this.page): Promise<void> {
+    await within.getByRole("button", { name, exact: true }).first().click();
+    await this.confirm(result);
+  }
+
+  /** Submits the open dialog, and waits for the toast. */
+  async confirm(result: string | RegExp): Promise<void> {
+    await this.page.locator("dialog [type=submit]").click();
+    await this.page.locator("dialog").waitFor({ state: "detached" });
+    await this.sees(result, ".announcement");
   }
 
   /**

@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { pods as podResource } from "#kube/kinds/resources.ts";
 import { demoImage } from "#ops/setup/demo.ts";
 import { skipUnlessSlow } from "../harness/harness.ts";
 import type { DashboardFixture } from "./fixture.ts";
@@ -88,6 +89,27 @@ export function containerCases(fixture: DashboardFixture): void {
     );
     await alice.page.unrouteAll({ behavior: "ignoreErrors" });
     await alice.press("Close the shell");
+  });
+
+  test("a shell opens in the container that kubectl would choose", async () => {
+    const { alice, kubectl } = fixture;
+    const containers = ["web", "backup"].map((name) => ({
+      name,
+      image: demoImage,
+      command: ["sleep", "3600"],
+    }));
+    await kubectl.api.apply(object("v1", "Pod", "pair", { spec: { ...podSpec(""), containers } }));
+    await kubectl.api.waitForReadyPod("shop/pair");
+    await alice.go("object/pods/shop/pair/shell");
+    // The status lists the containers by name. The menu's first entry is the selected one.
+    await alice.sees(/^webbackup$/, "select");
+    const annotations = { "kubectl.kubernetes.io/default-container": "backup" };
+    await kubectl.api.patch(podResource, "shop/pair", { metadata: { annotations } });
+    await alice.sees(/^backupweb$/, "select");
+    await alice.press("Start a shell");
+    await alice.sees("Container backup.");
+    await alice.press("Close the shell");
+    await kubectl.api.delete(podResource, "shop/pair");
   });
 
   test("a debug container sees the pod's processes", { skip: skipUnlessSlow }, async () => {

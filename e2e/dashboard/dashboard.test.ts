@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { launchBrowser, skipUnlessBrowser, Visitor } from "./browser.ts";
 import { editingCases } from "./editing.ts";
+import { historyCases } from "./history.ts";
 import { containerCases } from "./containers.ts";
 import { browsingCases } from "./browsing.ts";
 import { prometheusCases } from "./prometheus.ts";
@@ -71,6 +72,7 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
 
   browsingCases(fixture);
   editingCases(fixture);
+  historyCases(fixture);
   containerCases(fixture);
   prometheusCases(fixture);
   accessCases(fixture);

@@ -1,14 +1,14 @@
 /**
- * Tests the dashboard's object page with its actions, the YAML editor, and the history page, which reverts recent
- * changes. `alice` is an administrator's browser session, and `fixture.shop` runs kubectl in the sample application's
- * namespace.
+ * Tests the dashboard's object page with its actions, and the YAML editor. `alice` is an administrator's browser
+ * session, and `fixture.shop` runs kubectl in the sample application's namespace.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { configMaps } from "#kube/kinds/resources.ts";
 import { waitFor } from "../harness/harness.ts";
 import type { Visitor } from "./browser.ts";
 import type { DashboardFixture } from "./fixture.ts";
-import { deployment, object, password, podSpec } from "./shop.ts";
+import { deployment, object, podSpec } from "./shop.ts";
 
 /** Replaces the editor line that begins with `start`. */
 export async function retype({ page }: Visitor, start: string, line: string): Promise<void> {
@@ -20,6 +20,7 @@ export async function retype({ page }: Visitor, start: string, line: string): Pr
 export function editingCases(fixture: DashboardFixture): void {
   const waitForOutput = (args: string, expected: string) =>
     waitFor(args, async () => (await fixture.shop(args)) === expected);
+  const patchSettings = (data: object) => fixture.kubectl.api.patch(configMaps, "shop/settings", { data });
 
   test("an object page shows related objects, conditions and events", async () => {
     const { alice } = fixture;
@@ -48,7 +49,14 @@ export function editingCases(fixture: DashboardFixture): void {
     );
     await alice.go("object/deployments.apps/shop/idle");
     await alice.press("Scale");
-    await alice.page.getByLabel("Replicas").fill("2");
+    const replicas = alice.page.getByLabel("Replicas");
+    await replicas.fill("99999999999");
+    assert.match(await replicas.evaluate((input) => input.validationMessage), /2147483647\.$/);
+    // The server's error for this value quotes the whole patched object.
+    await replicas.evaluate((input) => input.removeAttribute("max"));
+    await alice.page.keyboard.press("Enter");
+    await alice.sees(/^[^{]{1,50}cannot unmarshal number 99999999999[^{]{1,99}$/, "[role=alert]");
+    await replicas.fill("2");
     await alice.inspect();
     await alice.page.keyboard.press("Enter");
     await alice.sees("Scaled idle to 2.");
@@ -127,18 +135,39 @@ export function editingCases(fixture: DashboardFixture): void {
     await alice.sees("Another client changed data.colour while you were editing");
     await alice.sees('data.colour: "red" → "green"');
     await alice.inspect("difference");
+    await patchSettings({ colour: "purple" });
+    await alice.press("Save");
+    await alice.sees("Nothing was saved, because another client has changed the object");
+    await alice.sees('data.colour: "purple" → "green"');
+    assert.equal((await fixture.kubectl.api.get(configMaps, "shop/settings")).data?.["colour"], "purple");
     await alice.press("Save");
     await waitForOutput("get configmap settings -o jsonpath={.data}", '{"colour":"green","size":"11"}');
+  });
+
+  test("Ctrl+Z undoes only the user's own typing", async () => {
+    const { alice } = fixture;
+    await alice.go("object/configmaps/shop/settings/yaml");
+    await alice.sees("colour: green", ".cm-line");
+    await patchSettings({ theirs: "new" });
+    await alice.sees("theirs: new", ".cm-line");
+    await retype(alice, "colour", "colour: mine");
+    await alice.sees("Unsaved changes.");
+    for (const key of ["Control+z", "Control+z"]) await alice.page.keyboard.press(key);
+    assert.match(await alice.page.locator(".cm-content").innerText(), /colour: green.*theirs: new/s);
+    await alice.sees("The manifest updates live");
+    await patchSettings({ theirs: null });
   });
 
   test("objects are created from a file and from the clipboard, and edits survive the object's deletion", async () => {
     const { alice } = fixture;
     const manifest = (name: string) =>
-      `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}, namespace: shop}\ndata:\n  note: first\n`;
+      `apiVersion: v1\nkind: ConfigMap\nmetadata: {name: ${name}, namespace: shop}\ndata:\n  note: first\n  dot: .\n  word: e1\n  hash: 12e4567\n  place: café\n`;
+    const pickFile = (buffer: Buffer) =>
+      alice.page.locator("input[type=file]").setInputFiles({ name: "a.yaml", mimeType: "text/yaml", buffer });
     await alice.go("create");
-    await alice.page
-      .locator("input[type=file]")
-      .setInputFiles({ name: "a.yaml", mimeType: "text/yaml", buffer: Buffer.from(manifest("notes")) });
+    await pickFile(Buffer.from(manifest("notes"), "latin1"));
+    await alice.sees("UTF-8", "[role=alert]");
+    await pickFile(Buffer.from(`\ufeff${manifest("notes")}`, "utf16le"));
     await alice.sees("name: notes");
     await alice.page.context().grantPermissions(["clipboard-read", "clipboard-write"]);
     await alice.page.evaluate(`navigator.clipboard.writeText(${JSON.stringify(manifest("Bad_Name"))})`);
@@ -147,6 +176,14 @@ export function editingCases(fixture: DashboardFixture): void {
     await alice.press("Create objects");
     await alice.sees(/Failed ConfigMap Bad_Name: .*is invalid/);
     await alice.inspect("create");
+    assert.deepEqual((await fixture.kubectl.api.get(configMaps, "shop/notes")).data, {
+      note: "first",
+      dot: ".",
+      word: "e1",
+      hash: "12e4567",
+      place: "café",
+    });
+    await alice.page.getByRole("textbox", { name: "Manifest" }).clear();
 
     await alice.go("object/configmaps/shop/notes/yaml");
     await alice.sees("resourceVersion");
@@ -155,46 +192,10 @@ export function editingCases(fixture: DashboardFixture): void {
     await alice.sees("The object was deleted while you were editing it");
     await alice.page.reload();
     await alice.sees("Object not found.");
-    await alice.press("Recreate");
+    await alice.undo("Undelete", "1 object restored");
+    await alice.press("Review changes");
+    await alice.sees('data.note: "first" → "second"');
+    await alice.press("Save");
     await waitForOutput("get configmap notes --ignore-not-found -o jsonpath={.data.note}", "second");
-  });
-
-  test("the history shows changes and their authors, rolls back and undeletes", async () => {
-    const { alice } = fixture;
-    await fixture.shop("label secret database tier=gold");
-    await fixture.shop("delete secret database");
-    await fixture.shop('patch configmap settings -p {"data":{"size":"12"}}');
-    await alice.go("history");
-    const card = (name: string) => alice.page.getByRole("listitem").filter({ hasText: name }).first();
-    await card("shop/settings")
-      .getByText(/by \S*admin \(field manager kubectl-patch\)/)
-      .first()
-      .waitFor();
-    await card("shop/database")
-      .getByText(/by \S*admin/)
-      .first()
-      .waitFor();
-    await alice.inspect("time-travel");
-    await alice.page.getByRole("slider").press("End");
-    await alice.sees("Nothing has changed since then.");
-    await alice.page.getByRole("slider").press("ArrowLeft");
-    await alice.sees('data.size: "11" → "12"');
-    await alice.press("Roll back to this point");
-    await alice.sees("1 object rolled back");
-    await alice.sees("The object is the same as at the selected time.");
-    await alice.page.getByRole("slider").press("ArrowLeft");
-    await card("shop/database").getByRole("button", { name: "Undelete" }).click();
-    await alice.sees("1 object restored");
-    assert.equal(atob(await fixture.shop("get secret database -o jsonpath={.data.password}")), password);
-    assert.equal(await fixture.shop("get configmap settings -o jsonpath={.data.size}"), "11");
-
-    await fixture.shop("create configmap brief --from-literal=a=b");
-    await fixture.shop("annotate configmap brief --field-manager=somebody a=b");
-    await fixture.shop("delete configmap brief");
-    await alice.page.reload();
-    await alice.page.getByLabel("Filter").fill("somebody");
-    await alice.sees("3 changes to 1 object");
-    await alice.press("Undelete");
-    await waitForOutput("get configmap brief --ignore-not-found -o jsonpath={.metadata.annotations.a}", "b");
   });
 }

@@ -38,8 +38,7 @@ async function takeScreenshots(): Promise<void> {
     for (let step = 0; step < 5; step++) await page.getByRole("slider").press("ArrowLeft");
     await page.getByRole("slider").blur();
     await page.screenshot({ path: `${root}/docs/dashboard-time-travel.png` });
-    await alice.press("Undelete");
-    await alice.sees("object restored");
+    await alice.undo("Undelete", "object restored");
 
     await page.emulateMedia({ colorScheme: "dark" });
     await alice.go();

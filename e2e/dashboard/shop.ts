@@ -46,10 +46,7 @@ export async function deployShop(kubectl: Kubectl, replicas: number): Promise<vo
   await kubectl.api.apply(
     { apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } },
     object("v1", "ServiceAccount", "alice"),
-    object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", "alice", {
-      roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
-      subjects: [{ kind: "ServiceAccount", name: "alice", namespace }],
-    }),
+    binding("ClusterRoleBinding", "alice", "cluster-admin"),
     object("v1", "ConfigMap", "settings", { data: { colour: "blue", size: "10" } }),
     object("v1", "ConfigMap", "site", { data: { "index.html": isolationPage, "nosy.js": isolationScript } }),
     object("v1", "Secret", "database", { stringData: { password } }),
@@ -74,6 +71,20 @@ export async function tokenOf(
   const request = { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", spec: {} };
   const response = await kubectl.ok(["create", "--raw", path, "-f", "-"], JSON.stringify(request));
   return (JSON.parse(response) as { status: { token: string } }).status.token;
+}
+
+/** Creates the account "dave" with the role `edit` in the shop's namespace, unless it exists, and returns a token. */
+export async function editorToken(kubectl: Kubectl): Promise<string> {
+  await kubectl.api.apply(object("v1", "ServiceAccount", "dave"), binding("RoleBinding", "dave", "edit"));
+  return tokenOf(kubectl, "dave");
+}
+
+/** Binds a ClusterRole to the ServiceAccount with the binding's name. */
+function binding(kind: "RoleBinding" | "ClusterRoleBinding", name: string, role: string): object {
+  return object("rbac.authorization.k8s.io/v1", kind, name, {
+    roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: role },
+    subjects: [{ kind: "ServiceAccount", name, namespace }],
+  });
 }
 
 /**

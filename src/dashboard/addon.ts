@@ -10,6 +10,7 @@ const dashboardPath = "/trivet/dashboard";
 const accountName = "trivet-dashboard";
 const accountNamespace = "kube-system";
 const rbac = "rbac.authorization.k8s.io";
+const read = ["get", "list", "watch"];
 
 export function dashboardAddon(start: Addon["start"]): AddonServer {
   return {
@@ -24,8 +25,21 @@ export function dashboardAddon(start: Addon["start"]): AddonServer {
         kind: "ClusterRole",
         metadata: { name: "trivet:dashboard" },
         rules: [
-          { apiGroups: [""], resources: ["nodes", "namespaces", "events"], verbs: ["get", "list", "watch"] },
-          { apiGroups: ["storage.k8s.io"], resources: ["storageclasses"], verbs: ["get", "list", "watch"] },
+          { apiGroups: [""], resources: ["nodes", "namespaces", "events"], verbs: read },
+          // The overview's check for workloads at risk needs everything that the scheduler reads.
+          { apiGroups: [""], resources: ["persistentvolumes"], verbs: read },
+          {
+            apiGroups: ["storage.k8s.io"],
+            resources: [
+              "storageclasses",
+              "csidrivers",
+              "csinodes",
+              "csistoragecapacities",
+              "volumeattachments",
+            ],
+            verbs: read,
+          },
+          { apiGroups: ["storage.trivet.dev"], resources: ["replicatedvolumes"], verbs: read },
           { apiGroups: ["metrics.k8s.io"], resources: ["nodes", "pods"], verbs: ["get", "list"] },
           { nonResourceURLs: ["/trivet/v1/status"], verbs: ["get"] },
         ],

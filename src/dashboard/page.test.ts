@@ -1,14 +1,15 @@
-/** Tests the page's pure modules. `e2e/dashboard.test.ts` tests the rest in a browser. */
+/** Tests the page's pure modules. `e2e/dashboard` tests the rest in a browser. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import * as fc from "#lib/testing/fast-check.test-support.ts";
 import { durationMs, inPreviousOrder, createRowMatcher, sortedBy } from "./page/list/rows.ts";
 import { fitWidths } from "./page/list/widths.ts";
 import { maxLogLines, LogBuffer } from "./page/logs/log-buffer.ts";
 import { merge } from "./page/object/merge.ts";
 import { relationsOf } from "./page/object/relations.ts";
 import { simulateFailure } from "./page/overview/member-diagram.ts";
-import { cursorContextAt } from "./page/parts/schema.ts";
-import { fromYaml, toYaml } from "./page/parts/yaml.ts";
+import { cursorContextAt, Schemas } from "./page/parts/schema.ts";
+import { fromYaml, lintManifest, toYaml } from "./page/parts/yaml.ts";
 import { formatBytes, formatCores, toneOf } from "./page/format.ts";
 
 test("merging an edit keeps concurrent changes and reports conflicting fields", () => {
@@ -32,6 +33,9 @@ test("YAML is parsed like kubectl parses it, and strings survive a round trip", 
   const head = "apiVersion: v1\nkind: X\nmetadata: {}\n";
   const [read] = fromYaml(`${head}mode: 0644\nflag: yes\nday: 2026-01-02\ntime: 12:30\n---\n`);
   assert.deepEqual(Object.values(read!).slice(3), [420, true, "2026-01-02", "12:30"]);
+  const [words] = fromYaml(`${head}words: [., e1, 12e4567, +., 0o17, 1_0]\n`);
+  assert.deepEqual(words!["words"], [".", "e1", "12e4567", "+.", 15, 10]);
+  assert.equal(fromYaml('{"apiVersion": "v1", "kind": "X", "metadata": {}, "a": "\\/"}')[0]!["a"], "/");
   const data = Object.fromEntries(
     ["on", "n", "0644", "1e3", "null", "", "a\n b\n", "<<", "2026-01-02T03:04:05Z"].map((each) => [
       each,
@@ -42,7 +46,71 @@ test("YAML is parsed like kubectl parses it, and strings survive a round trip", 
   const object = { apiVersion: "v1", kind: "X", metadata: {}, data, numbers };
   assert.deepEqual(fromYaml(toYaml(object)), [object]);
   assert.throws(() => fromYaml("just words"), /apiVersion, kind and metadata/);
-  assert.throws(() => fromYaml(`${head}a: [`), /line \d/);
+  assert.throws(() => fromYaml(`${head}a: [`), /^Error: Line 4: /);
+});
+
+test("no text changes on its way through the editor", async () => {
+  const pieces = [
+    "\n",
+    "\r",
+    " ",
+    "\t",
+    "#",
+    ": ",
+    "- ",
+    "---",
+    "...",
+    "'",
+    '"',
+    "\\",
+    ".",
+    "e",
+    "1",
+    "é😀",
+    "{",
+    "}",
+  ];
+  const text = fc.string({
+    unit: fc.constantFrom(...pieces, "\u0085", "\u2028", "long ".repeat(9)),
+    maxLength: 12,
+  });
+  await fc.assert(
+    fc.property(text, text, text, (key, value, item) => {
+      const object = {
+        apiVersion: "v1",
+        kind: "X",
+        metadata: {},
+        data: { [key]: value },
+        items: [item],
+        z: value,
+      };
+      assert.deepEqual(fromYaml(toYaml(object)), [object]);
+    }),
+    { numRuns: 2000 },
+  );
+});
+
+test("a repeated key is an error, and mistakes are marked in the right document", async () => {
+  const head = "apiVersion: v1\nkind: X\nmetadata: {}\n";
+  assert.throws(() => fromYaml(head + head), /Line 4: Duplicate key "apiVersion"/);
+  assert.deepEqual(fromYaml(`${head}a: &a {x: 1}\nb: {<<: *a, x: 2}\n`)[0]!["b"], { x: 2 });
+  const string = { type: "string" };
+  const properties = {
+    apiVersion: string,
+    kind: string,
+    metadata: {},
+    words: { type: "array", items: string },
+  };
+  const types = [{ group: "", version: "v1", kind: "X" }];
+  const schemas = new Schemas({ X: { properties, "x-kubernetes-group-version-kind": types } });
+  const found = await lintManifest(
+    `${head}---\n${head}words: [e1, 12e4567, yes]\ntypo: 1\n`,
+    async () => schemas,
+  );
+  assert.deepEqual(
+    found.map(({ line, text }) => `${line} ${text}`),
+    ["7 yes", "8 typo"],
+  );
 });
 
 test("the field at the cursor is found in an incomplete manifest", () => {
@@ -147,6 +215,15 @@ test("a log's last line needs no newline, and a line without a timestamp keeps i
 test("removing a list item that another writer changed is a conflict", () => {
   const pod = (image: string) => ({ containers: [{ name: "a", image }] });
   assert.deepEqual(merge(pod("1"), { containers: [] }, pod("2")).conflicts, ["containers[a]"]);
+});
+
+test("merging keeps the position of an item that another writer inserted, and ignores the order of keys", () => {
+  const [a, b, first] = [{ name: "a" }, { name: "b" }, { name: "first" }];
+  const edited = { ...a, image: "2" };
+  assert.deepEqual(merge([a], [edited, b], [first, a]), { value: [first, edited, b], conflicts: [] });
+  assert.deepEqual(merge([a, b], [edited, b], [b, a]).value, [b, edited]);
+  assert.deepEqual(merge([a, b], [b, a], [first, a, b]).value, [first, b, a]);
+  assert.deepEqual(merge([{ x: 1, y: 2 }], [], [{ y: 2, x: 1 }]).conflicts, []);
 });
 
 test("the widest columns are shortened until a table fits, unless that would make them unreadable", () => {

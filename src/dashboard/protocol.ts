@@ -3,6 +3,7 @@
  * a Status, as in the Kubernetes API.
  */
 import type { Problem } from "#ops/diagnostics/problem.ts";
+import type { Step } from "#ops/undo/plan/step.ts";
 import type { Tone } from "./page/format.ts";
 
 /** The pod counts and problems for the overview page. Completed pods are excluded. */
@@ -106,11 +107,33 @@ export interface ChangeHistory {
   notes: string[];
 }
 
+/** Without `revision`, this is `trivet undelete`. With it, this is `trivet rollback --to REVISION`. */
+export interface UndoRequest extends HistoryObject {
+  revision?: number | undefined;
+  /** The ID of the plan that the user has confirmed. Nothing is written unless the current plan has this ID. */
+  planId?: string | undefined;
+}
+
+export interface UndoPlan {
+  id: string;
+  /** The equivalent command line, to whose flags the hints and notes may refer. */
+  command: string;
+  summary: string;
+  hints: string[];
+  steps: { action: Step["action"]; object: string; changes: string[]; notes: string[] }[];
+}
+
+export interface UndoResponse {
+  plan: UndoPlan;
+  /** Set if the plan was applied. `notes` are the deviations from it. */
+  result?: { summary: string; notes: string[] };
+}
+
 /**
  * A task that runs in a child process, because it would leave the node's process with a large heap. "past" reads the
- * undo history, "restore" writes an earlier version, and "risks" finds workloads that would not survive a node failure.
+ * undo history, "undo" restores an earlier version, and "risks" finds workloads that would not survive a node failure.
  */
 export type WorkerTask =
   | { task: "past"; scope: Partial<HistoryObject> }
-  | { task: "restore"; object: HistoryObject; revision: number }
+  | { task: "undo"; request: UndoRequest }
   | { task: "risks" };

@@ -17,7 +17,8 @@ import { customResourceDefinitions } from "#kube/kinds/resources.ts";
 import { listTrackedObjects } from "#ops/undo/object-client.ts";
 import type { WorkerTask, ChangeHistory } from "#dashboard/protocol.ts";
 import { serveWorkerTasks } from "#dashboard/server/worker-process.ts";
-import { restoreObject, readHistory } from "#dashboard/server/history.ts";
+import { readHistory } from "#dashboard/server/history.ts";
+import { undo } from "#dashboard/server/undo.ts";
 import { readReport } from "#control-plane/manager/resilience-report.ts";
 import { readStatus } from "#ops/status/node-status.ts";
 import { applyRuntimeFixes } from "#lib/host/runtime-fixes.ts";
@@ -25,6 +26,7 @@ import { applyRuntimeFixes } from "#lib/host/runtime-fixes.ts";
 applyRuntimeFixes();
 
 const userAgent = "trivet-dashboard";
+const undoTimeoutMs = 20_000;
 
 if (import.meta.main) serveWorkerTasks((request, api) => handleRequest(process.argv[2]!, request, api));
 
@@ -39,7 +41,7 @@ async function handleRequest(dataDir: string, request: WorkerTask, transport: Ht
     listCrds(dataDir),
   ]);
   if (journal === undefined) {
-    if (request.task === "restore") throw new Error("undo history is off");
+    if (request.task === "undo") throw new Error("undo history is off");
     return { changes: [], notes: [] } satisfies ChangeHistory;
   }
   const viewer = {
@@ -47,7 +49,12 @@ async function handleRequest(dataDir: string, request: WorkerTask, transport: Ht
     journal,
     definitions: customResourceDefinitions,
   };
-  if (request.task === "restore") return restoreObject(viewer, request.object, request.revision, systemClock);
+  if (request.task === "undo")
+    return undo(viewer, request.request, {
+      clock: systemClock,
+      timeoutMs: undoTimeoutMs,
+      readNewChanges: async () => (await currentJournal(dataDir, journal.end.revision))?.changes ?? [],
+    });
   const history = await readHistory(viewer, request.scope);
   const revisions = history.changes.map(({ revision }) => revision);
   const { authors } = await queryAuthors(dataDir, revisions);

@@ -36,6 +36,9 @@ export const texts = {
       cluster: "Cluster",
       custom: "Custom",
     },
+    unsaved: (name: string) => `Unsaved: ${name}`,
+    newObjects: "new objects",
+    oldBrowser: "This browser is too old for the dashboard. Use a browser from late 2025 or later.",
     noSuchPage: "Page not found",
     broken: (reason: string) => `Failed to render this page: ${reason}`,
   },
@@ -67,8 +70,9 @@ export const texts = {
     rejected: (reason: string) => `Single sign-on failed. ${reason}`,
     popupBlocked: "The browser blocked the sign-in window. Allow pop-ups and try again.",
     closeWindow: "You can close this window.",
-    expired: "Your session has expired",
-    expiredLead: "Sign in again to continue. Your unsaved changes are kept.",
+    expired: "Your session has expired. Sign in again to continue.",
+    drafts: (count: number) =>
+      `This page keeps ${pluralize(count, "unsaved manifest")} for the same user's next sign-in. Do not close or reload it before then.`,
   },
 
   overview: {
@@ -220,6 +224,7 @@ export const texts = {
     hide: (key: string) => `Hide ${key}`,
     hidden: "The YAML is hidden because it contains the Secret's values.",
     showAll: "Show YAML",
+    binary: "Binary data, shown in base64.",
   },
 
   ports: {
@@ -271,18 +276,20 @@ export const texts = {
     following: "The manifest updates live until you edit it.",
     readOnly: "You have read-only access to this object.",
     unsaved: "Unsaved changes.",
-    goneWhileEdited: "The object was deleted while you were editing it. Your changes are kept here.",
+    goneWhileEdited: "The object was deleted while you were editing it. Undelete it to save your changes.",
     review: "Review changes",
     discard: "Discard",
-    createAgain: "Recreate",
     save: "Save",
     saved: (name: string) => `Saved ${name}.`,
     noDifference: "There are no changes to save.",
     conflicts: (fields: readonly string[]) =>
       `Another client changed ${abbreviateList(fields)} while you were editing. Saving overwrites those changes.`,
-    changedAgain: "The object has changed again. Review the updated diff.",
+    changedAgain:
+      "Nothing was saved, because another client has changed the object since your review. Check the updated diff.",
     onlyOne: "The manifest must contain exactly one object.",
     notAnObject: "Each object needs apiVersion, kind and metadata.",
+    atLine: (line: number, problem: string) => `Line ${line}: ${problem}`,
+    duplicateKey: (name: string) => `Duplicate key "${name}".`,
     unknownField: (name: string) => `Unknown field "${name}".`,
     wrongType: (type: string) => `Expected a value of type ${type}.`,
   },
@@ -384,6 +391,20 @@ export const texts = {
       `${user ? `by ${user}` : "user not recorded"}${manager && ` (field manager ${manager})`}`,
     steps: (count: number) => `${count} changes`,
     undelete: "Undelete",
-    rollBack: "Roll back to this point",
+    rollBack: "Roll back",
+    rollBackToPoint: "Roll back to this point",
+    rollBackChange: (time: string) => `Roll back to just before ${time}`,
+    stepActions: {
+      create: "Restore",
+      finish: "Complete",
+      update: "Roll back",
+      replace: "Replace",
+      delete: "Delete",
+      leave: "Skip",
+    },
+    nothingToDo: "There is nothing that you can restore.",
+    command: "The equivalent command, on a control-plane node:",
+    planChanged:
+      "Nothing was restored, because the cluster has changed since the plan was made. Check the updated plan.",
   },
 };

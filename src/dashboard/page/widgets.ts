@@ -42,10 +42,10 @@ export function Heading({ title, children }: { title: string; children?: Compone
   return header(".heading", h1(title.length > 63 ? ".long" : {}, title), children);
 }
 
-/** A modal dialog that is open while it is mounted. Without `onClose`, the user cannot dismiss it. */
+/** A modal dialog that is open while it is mounted. */
 export function Dialog(props: {
   title: string;
-  onClose?: () => void;
+  onClose: () => void;
   className?: string;
   children?: ComponentChildren;
 }): View {
@@ -61,17 +61,16 @@ export function Dialog(props: {
     };
   }, []);
   const onClosed = (): void => {
-    if (element.current?.isConnected === true) (onClose ?? (() => element.current?.showModal()))();
+    if (element.current?.isConnected === true) onClose();
   };
   return dialog(
     { ref: element, class: className, "aria-labelledby": id, onClose: onClosed },
     h2({ id }, title),
     children,
-    onClose &&
-      button(
-        { type: "button", class: "quiet close", "aria-label": texts.close, onClick: onClose },
-        icon("close"),
-      ),
+    button(
+      { type: "button", class: "quiet close", "aria-label": texts.close, onClick: onClose },
+      icon("close"),
+    ),
   );
 }
 
@@ -83,8 +82,10 @@ export function showToast(text: string): void {
 export function Toast(): View {
   const shown = useStore(toast);
   useEffect(() => {
-    const timer = setTimeout(() => toast.set(undefined), toastDurationMs);
+    // The timer may fire after the next toast was set, but before this effect's cleanup.
+    const timer = setTimeout(() => toast.value === shown && toast.set(undefined), toastDurationMs);
     return () => clearTimeout(timer);
   }, [shown]);
+  useLayoutEffect(() => () => toast.set(undefined), []);
   return div({ class: "announcement", role: "status" }, shown && p({}, icon("good"), shown.text));
 }

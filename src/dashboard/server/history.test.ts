@@ -6,7 +6,8 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Change } from "#ops/undo/plan/timeline.ts";
 import type { Viewer } from "./history.ts";
-import { restoreObject, readHistory } from "./history.ts";
+import { readHistory } from "./history.ts";
+import { undo } from "./undo.ts";
 
 const api = testServer();
 after(() => api.close());
@@ -66,9 +67,11 @@ test("history is visible only to users who can currently list the kind, and rest
   assert.deepEqual(await names(bob), ["settings"]);
   assert.doesNotMatch(JSON.stringify(await readHistory(admin, {})), /c2VjcmV0/);
 
-  const restore = (type: string, name: string, revision: number) =>
-    restoreObject(bob, { type, namespace: "default", name }, revision, systemClock);
-  await assert.rejects(restore("Secret", "password", 3), /history that you can access/);
-  await assert.rejects(restore("ConfigMap", "of-the-last-tenant", 0), /history that you can access/);
-  assert.deepEqual(await restore("ConfigMap", "settings", 2), ["1 object restored"]);
+  const environment = { clock: systemClock, timeoutMs: 0, readNewChanges: async () => [] };
+  const undelete = (type: string, name: string, planId?: string) =>
+    undo(bob, { type, namespace: "default", name, planId }, environment);
+  await assert.rejects(undelete("Secret", "password"), /no deletion of secret "password"/);
+  await assert.rejects(undelete("ConfigMap", "of-the-last-tenant"), /no deletion of configmap/);
+  const { plan } = await undelete("ConfigMap", "settings");
+  assert.equal((await undelete("ConfigMap", "settings", plan.id)).result?.summary, "1 object restored");
 });

@@ -1,31 +1,23 @@
 /**
- * The server side of the dashboard's History page. It lists changes and restores objects from the undo journal,
- * Trivet's record of earlier object versions.
+ * The server side of the dashboard's History page. It lists changes from the undo journal, Trivet's record of earlier
+ * object versions.
  *
- * A user sees an object's history only if they can currently list its kind in its namespace, and restores are written
- * with their permissions. This runs in a child process, because a journal can be large.
+ * A user sees an object's history only if they can currently list its kind in its namespace. This runs in a child
+ * process, because a journal can be large.
  */
-import { ignoreReasons, StatusError } from "#lib/base/errors.ts";
-import type { Clock } from "#lib/base/ports.ts";
+import { ignoreReasons } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
+import { escapeFieldValue } from "#kube/kinds/field-selector.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { executePlan } from "#ops/undo/execute.ts";
 import type { Journal } from "#ops/undo/journal/read.ts";
 import { describeDifference } from "#ops/undo/object-changes.ts";
-import { forEachConcurrently, ObjectClient } from "#ops/undo/object-client.ts";
+import { forEachConcurrently } from "#ops/undo/object-client.ts";
 import { Catalog } from "#ops/undo/plan/catalog.ts";
-import { guardStep } from "#ops/undo/plan/data-guard.ts";
-import { crdType, idOf, titleOf, typeOf } from "#ops/undo/plan/identity.ts";
+import { crdType, idOf, typeOf } from "#ops/undo/plan/identity.ts";
 import { isTrackedName, requiresExplicitName } from "#ops/undo/plan/tracked.ts";
-import { planRollback } from "#ops/undo/plan/rollback.ts";
-import type { Step } from "#ops/undo/plan/step.ts";
-import { NotInHistoryError } from "#ops/undo/plan/step.ts";
 import type { Change } from "#ops/undo/plan/timeline.ts";
 import { completeChanges, keptVersions } from "#ops/undo/plan/timeline.ts";
-import { describeGaps, summarize } from "#ops/undo/report.ts";
-import { gatherPlanInputs } from "#ops/undo/plan-inputs.ts";
-import { withVolumeData } from "#ops/undo/volume-trash.ts";
-import { localVolumeTrash } from "#storage/local/trash.ts";
+import { describeGaps } from "#ops/undo/report.ts";
 import type { ChangeHistory, HistoryChange, HistoryObject } from "../protocol.ts";
 import { isAllowed } from "./http.ts";
 
@@ -39,7 +31,6 @@ export interface Viewer {
 
 const maxChanges = 500;
 const maxLines = 30;
-const writeTimeoutMs = 20_000;
 /** Hidden from diffs, because the Deployment controller changes this annotation, not a user. */
 const revisionAnnotationPrefix = "metadata.annotations.deployment.kubernetes.io/revision:";
 
@@ -49,16 +40,12 @@ export async function readHistory(viewer: Viewer, scope: Partial<HistoryObject>)
   const inScope = completeChanges(journal.changes.filter((change) => isInScope(change, scope)));
   const all = await filterReadable(viewer, catalog, inScope);
   const shown = all.slice(-maxChanges);
-  const objects = new ObjectClient(client, catalog);
   const changes: HistoryChange[] = [];
   await forEachConcurrently(
     [...Map.groupBy(shown, ({ identity }) => idOf(identity)).values()],
     async (objectChanges) => {
       const last = objectChanges.at(-1)!;
-      const live =
-        last.type === "deleted"
-          ? undefined
-          : await objects.find(last.identity).catch(ignoreReasons("Forbidden"));
+      const live = last.type === "deleted" ? undefined : await findLive(client, catalog, last.identity);
       const latest = live ?? last.before();
       if (scope.name === undefined && latest !== undefined && requiresExplicitName(latest)) return;
       for (const [index, change] of objectChanges.entries())
@@ -74,52 +61,24 @@ export async function readHistory(viewer: Viewer, scope: Partial<HistoryObject>)
   };
 }
 
-/**
- * Restores an object to its state at a revision, with the objects that were deleted along with it. Resolves with the
- * lines of a report.
- */
-export async function restoreObject(
-  viewer: Viewer,
-  object: HistoryObject,
-  revision: number,
-  clock: Clock,
-): Promise<string[]> {
-  const changes = await filterReadable(viewer, catalogOf(viewer), viewer.journal.changes);
-  if (!changes.some((change) => isInScope(change, object) && change.revision > revision))
-    throw new StatusError(
-      "NotFound",
-      `no later change to ${object.name} was found in the history that you can access`,
-    );
-  const history = { journal: { ...viewer.journal, changes }, readNewChanges: async () => [] };
-  const flags = object.namespace === "" ? {} : { namespace: object.namespace };
-  const found = await gatherPlanInputs(
-    withForbiddenListsEmpty(viewer, object.namespace),
-    history,
-    [object.type, object.name],
-    flags,
-  );
-  const request = {
-    selection: found.selection,
-    at: revision,
-    upTo: viewer.journal.end.revision,
-    prune: false,
+/** Returns the changes, which must be from the viewer's journal or later, that the user may see. */
+export function readableChanges(viewer: Viewer, changes: readonly Change[]): Promise<Change[]> {
+  return filterReadable(viewer, catalogOf(viewer), changes);
+}
+
+/** Lists the object by name, because the history requires only the permission to list. */
+async function findLive(
+  client: Client,
+  catalog: Catalog,
+  identity: KubeObject,
+): Promise<KubeObject | undefined> {
+  const { namespace, name = "" } = identity.metadata;
+  const options = {
+    fieldSelector: `metadata.name=${escapeFieldValue(name)}`,
+    ...(namespace && { namespace }),
   };
-  try {
-    const trash = localVolumeTrash(viewer.client);
-    const planned = await withVolumeData(trash, found.timeline, planRollback(found.timeline, request).steps);
-    const steps = planned.map((step) => guardStep(found, step));
-    const notes = steps.flatMap((step) => step.notes.map((note) => `${titleOf(step.object)}: ${note}`));
-    const note = (step: Step, text: string) => void notes.push(`${titleOf(step.object)}: ${text}`);
-    const failures = await executePlan(
-      { ...found, trash, clock, timeoutMs: writeTimeoutMs, note, onWait: () => undefined },
-      steps,
-    );
-    const reasons = [...failures].map(([step, reason]) => `${titleOf(step.object)}: ${reason}`);
-    if (reasons.length > 0) throw new StatusError("Conflict", reasons.slice(0, maxLines).join("\n"));
-    return [summarize(steps, "done") || "The object is already in that state.", ...notes.slice(0, maxLines)];
-  } catch (cause) {
-    throw cause instanceof NotInHistoryError ? new StatusError("NotFound", cause.message, { cause }) : cause;
-  }
+  return (await client.list(catalog.resourceOf(identity), options).catch(ignoreReasons("NotFound")))
+    ?.items[0];
 }
 
 function catalogOf({ journal, definitions }: Viewer): Catalog {
@@ -166,24 +125,6 @@ async function filterReadable(
       visible.push(change);
   }
   return visible;
-}
-
-/**
- * Wraps the client for rollback planning, which lists every kind. Kinds that the user cannot list appear empty, as they
- * do in the filtered journal.
- */
-function withForbiddenListsEmpty({ client, definitions }: Viewer, namespace: string): Client {
-  const list: Client["list"] = async (resource, options) =>
-    resource.plural === "customresourcedefinitions"
-      ? { items: definitions as never[], resourceVersion: "" }
-      : ((await client.list(resource, options).catch(ignoreReasons("Forbidden"))) ??
-        (await client
-          .list(resource, { ...options, namespace })
-          .catch(ignoreReasons("Forbidden", "NotFound"))) ?? {
-          items: [],
-          resourceVersion: "",
-        });
-  return { ...client, list };
 }
 
 function describeChange(

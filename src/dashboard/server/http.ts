@@ -28,21 +28,26 @@ interface FieldTypes {
   boolean: boolean;
 }
 
+type Shape = Record<string, keyof FieldTypes>;
+type Fields<Types extends Shape> = { [Name in keyof Types]: FieldTypes[Types[Name]] };
+
 /**
  * Returns the given fields of a JSON body. Requiring the content type prevents CSRF, because a cross-site form cannot
  * send it.
  */
-export function parseBodyFields<Shape extends Record<string, keyof FieldTypes>>(
+export function parseBodyFields<Required extends Shape, Optional extends Shape = Record<never, never>>(
   { headers, body }: HttpRequest,
-  shape: Shape,
-): { [Name in keyof Shape]: FieldTypes[Shape[Name]] } {
+  required: Required,
+  optional?: Optional,
+): Fields<Required> & Partial<Fields<Optional>> {
   if (headers["content-type"] !== "application/json")
     throw new StatusError("BadRequest", "the body must be application/json");
   const value = tryParseJson(v.unknown(), body);
   if (value === undefined) throw new StatusError("BadRequest", "the body is not JSON");
-  const fields = Object.entries(shape).map(([name, type]) => {
+  const fields = Object.entries<string>({ ...optional, ...required }).map(([name, type]) => {
     const field = isObject(value) ? value[name] : undefined;
-    if (typeof field !== type) throw new StatusError("BadRequest", `"${name}" must be a ${type}`);
+    if (typeof field !== type && (field !== undefined || name in required))
+      throw new StatusError("BadRequest", `"${name}" must be a ${type}`);
     return [name, field];
   });
   return Object.fromEntries(fields) as never;

@@ -2,8 +2,8 @@
  * The dashboard's own endpoints, for features that the Kubernetes API does not have. They are served
  * under /trivet/dashboard/api/.
  *
- * "metrics" and "load" return metric time series. "past" lists and restores earlier versions of objects. "risks" finds
- * workloads that would not survive a node failure. "links" authenticates a link to a proxied port.
+ * "metrics" and "load" return metric time series. "past" lists earlier versions of objects, and "undo" restores them.
+ * "risks" finds workloads that would not survive a node failure. "links" authenticates a link to a proxied port.
  */
 import { StatusError } from "#lib/base/errors.ts";
 import type { DeclaredRoute, HttpHandler, HttpResponse, RouteAccess, RouteRequest } from "#lib/base/http.ts";
@@ -163,10 +163,12 @@ function workerRoutes({ worker }: Services): DeclaredRoute[] {
     route("risks", "users", { GET: (request) => run(request, { task: "risks" }) }),
     route("past", "users", {
       GET: (request, query) => run(request, { task: "past", scope: Object.fromEntries(query) }),
+    }),
+    route("undo", "users", {
       async POST(request) {
-        const shape = { type: "string", namespace: "string", name: "string", revision: "number" } as const;
-        const { revision, ...object } = parseBodyFields(request, shape);
-        return run(request, { task: "restore", object, revision });
+        const required = { type: "string", namespace: "string", name: "string" } as const;
+        const fields = parseBodyFields(request, required, { revision: "number", planId: "string" });
+        return run(request, { task: "undo", request: fields });
       },
     }),
   ];

@@ -11,15 +11,14 @@ import type { JsonObject } from "./json.ts";
 /** Comparisons work for both forms. For arithmetic, convert the value with `Number`. */
 export type Int64 = number | bigint;
 
-const { rawJSON } = JSON as { rawJSON?: (text: string) => unknown };
+const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown };
 
 // oxlint-disable-next-line no-extend-native -- the language leaves this method to applications
 Object.defineProperty(BigInt.prototype, "toJSON", {
   configurable: true,
   writable: true,
   value(this: bigint): unknown {
-    // Older browsers cannot write such a number exactly.
-    return rawJSON === undefined ? Number(this) : rawJSON(String(this));
+    return rawJSON(String(this));
   },
 });
 

@@ -2,7 +2,9 @@
  * The dashboard's HTTP client in the browser. It sends requests with the user's credentials to one API server, which
  * `heartbeat.ts` replaces with another if it fails.
  */
+import type { StatusError } from "#lib/base/errors.ts";
 import { parseExactJson } from "#lib/base/exact-json.ts";
+import { summarizeApiError } from "#ops/undo/api-errors.ts";
 import { sleep, Store } from "../state.ts";
 import { texts } from "../texts.ts";
 
@@ -26,12 +28,13 @@ export const initialServer = new URL("../../", location.href).href;
 export const server = new Store(initialServer);
 /** The bearer token. Undefined if a client certificate or `kubectl proxy` authenticates the user. */
 export const token = new Store<string | undefined>(undefined);
-/** True if the server has rejected credentials that it accepted earlier. */
-export const hasExpired = new Store(false);
+/** Counts the responses that rejected the session's credentials. */
+export const rejections = new Store(0);
 /** The Warning headers of writes, which kubectl would print. They are kept until the user dismisses them. */
 export const warnings = new Store<readonly string[]>([]);
 
 const maxWarnings = 10;
+const maxMessageLength = 500;
 const strings = texts.connection;
 const retryDelaysMs = [0, 100, 400];
 const proxyPathPattern = /^api\/v1\/namespaces\/[^/]+\/(pods|services)\/[^/]+\/proxy\//;
@@ -93,7 +96,7 @@ async function fetchWithRetry<T>(
     // A 401 from a proxied pod does not mean that the session has expired.
     const usedSessionCredentials =
       options.bearer === undefined && bearer === token.value && !proxyPathPattern.test(path);
-    if (response.status === 401 && usedSessionCredentials) hasExpired.set(true);
+    if (response.status === 401 && usedSessionCredentials) rejections.set(rejections.value + 1);
     throw new ApiError(response.status, messageOf(await response.text()) || `HTTP ${response.status}`);
   }
   for (const delays = isIdempotent ? [...retryDelaysMs] : []; ; await sleep(delays.shift()!, signal)) {
@@ -187,9 +190,14 @@ function streamOverWebSocket(
 
 function recordWarnings(header: string): void {
   const text = new TextDecoder().decode(Uint8Array.from(header, (byte) => byte.charCodeAt(0)));
-  const received = [...text.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map(([, quoted]) =>
-    quoted!.replaceAll(/\\(.)/g, "$1"),
+  addWarnings(
+    [...text.matchAll(/299 \S+ "((?:[^"\\]|\\.)*)"/g)].map(([, quoted]) =>
+      quoted!.replaceAll(/\\(.)/g, "$1"),
+    ),
   );
+}
+
+export function addWarnings(received: readonly string[]): void {
   if (received.length > 0) warnings.set([...new Set([...warnings.value, ...received])].slice(-maxWarnings));
 }
 
@@ -199,8 +207,10 @@ function throwNoResponse(): never {
 
 function messageOf(text: string): string {
   try {
-    return (JSON.parse(text) as { message?: string }).message ?? "";
+    const status = JSON.parse(text) as StatusError;
+    // A validation error can quote a whole object.
+    return status.message?.length > maxMessageLength ? summarizeApiError(status) : (status.message ?? "");
   } catch {
-    return text.trim().slice(0, 500);
+    return text.trim().slice(0, maxMessageLength);
   }
 }

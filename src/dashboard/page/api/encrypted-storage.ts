@@ -11,9 +11,8 @@ let lastWrite = Promise.resolve();
 /** Stores a value, or deletes it if `text` is undefined. */
 export function saveEncrypted(name: string, text: string | undefined): Promise<void> {
   const write = async (): Promise<void> => {
-    sessionStorage.removeItem(prefix + name);
     const secret = text === undefined ? undefined : await (key ??= loadKey());
-    if (secret === undefined) return;
+    if (secret === undefined) return sessionStorage.removeItem(prefix + name);
     const iv = crypto.getRandomValues(new Uint8Array(12));
     const ciphertext = await crypto.subtle.encrypt(
       { name: "AES-GCM", iv },
@@ -23,7 +22,19 @@ export function saveEncrypted(name: string, text: string | undefined): Promise<v
     sessionStorage.setItem(prefix + name, `${iv.toBase64()}.${new Uint8Array(ciphertext).toBase64()}`);
   };
   // The storage may be full. The page still has the value in memory.
-  return (lastWrite = lastWrite.then(write).catch(() => undefined));
+  return (lastWrite = lastWrite.then(write).catch(() => sessionStorage.removeItem(prefix + name)));
+}
+
+/** Clears all of the tab's storage immediately, and again after the pending writes. */
+export function clearStorage(): Promise<void> {
+  sessionStorage.clear();
+  return (lastWrite = lastWrite.then(() => sessionStorage.clear()));
+}
+
+export function storedNames(): string[] {
+  return Object.keys(sessionStorage).flatMap((each) =>
+    each.startsWith(prefix) ? each.slice(prefix.length) : [],
+  );
 }
 
 export async function loadEncrypted(name: string): Promise<string | undefined> {

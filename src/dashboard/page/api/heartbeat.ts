@@ -5,7 +5,8 @@
  */
 import type { ClusterStatus, Member } from "#ops/diagnostics/datastore.ts";
 import { isVisible, sleep, Store } from "../state.ts";
-import { hasCode, hasExpired, initialServer, requestJson, request, server } from "./connection.ts";
+import { hasCode, initialServer, requestJson, request, server, token } from "./connection.ts";
+import { onSessionEnd, user } from "./session.ts";
 
 /** This poll is most of the load that an open page puts on its node. */
 const pollIntervalMs = 5_000;
@@ -17,6 +18,8 @@ export const clusterStatus = new Store<ClusterStatus | undefined>(undefined);
 export const isDisconnected = new Store(false);
 /** The hosts of the last failover, until the user dismisses the notice. */
 export const lastFailover = new Store<{ from: string; to: string } | undefined>(undefined);
+
+onSessionEnd(() => clusterStatus.set(undefined));
 
 const originList = document.querySelector<HTMLMetaElement>("meta[name=trivet-origins]")?.content ?? "";
 const origins = originList.split(" ").filter(Boolean);
@@ -43,7 +46,8 @@ export function hasNewServers(status: ClusterStatus | undefined): boolean {
 }
 
 export async function runHeartbeat(signal: AbortSignal): Promise<void> {
-  let canReadStatus = true;
+  let canReadStatus = user.value !== undefined;
+  if (!canReadStatus && candidates.length < 2) return isDisconnected.set(false);
   while (!signal.aborted) {
     let isServing = true;
     const polledServer = server.value;
@@ -53,7 +57,7 @@ export async function runHeartbeat(signal: AbortSignal): Promise<void> {
         canReadStatus ? "trivet/v1/status" : "version",
         options,
       );
-      if (canReadStatus) clusterStatus.set(status);
+      if (canReadStatus && !signal.aborted) clusterStatus.set(status);
       // This node may report a lost quorum only because it is partitioned from the others.
       if (canReadStatus && status.highAvailability.failuresToQuorumLoss < 0) await failOver(signal);
     } catch (error) {
@@ -63,14 +67,18 @@ export async function runHeartbeat(signal: AbortSignal): Promise<void> {
     if (!signal.aborted) isDisconnected.set(!isServing);
     await sleep(isServing && server.value === polledServer ? pollIntervalMs : retryIntervalMs, signal);
     await isVisible.until(Boolean, signal);
-    await hasExpired.until((expired) => !expired, signal);
   }
 }
 
 async function failOver(signal: AbortSignal): Promise<boolean> {
   const from = server.value;
   const isReady = async (root: string): Promise<string> => {
-    await request("readyz", { root, signal, timeoutMs: requestTimeoutMs });
+    // With an explicit token, a rejection by this candidate does not end the session.
+    const options = { root, signal, timeoutMs: requestTimeoutMs, bearer: token.value ?? "" };
+    await request("readyz", options).catch((error: unknown) => {
+      // Before sign-in, a node that refuses anonymous requests cannot be checked further.
+      if (user.value !== undefined || !hasCode(error, 401, 403)) throw error;
+    });
     return root;
   };
   const to = await Promise.any(candidates.filter((root) => root !== from).map(isReady)).catch(

@@ -60,6 +60,11 @@ export function kindOf({
   return kinds.value?.find((each) => each.kind === kind && each.group === group);
 }
 
+/** Returns the kind and its group, such as "Secret" or "Deployment.apps". */
+export function typeOf({ kind, group }: Kind): string {
+  return group === "" ? kind : `${kind}.${group}`;
+}
+
 export function isCustom({ group }: Kind): boolean {
   return !/^(|apps|autoscaling|batch|policy|(?!gateway\.).+\.k8s\.io)$/.test(group);
 }

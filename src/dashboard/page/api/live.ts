@@ -9,7 +9,8 @@ import type { KubeObject } from "#kube/kinds/object.ts";
 import { isVisible, sleep, Store, useStore } from "../state.ts";
 import { texts } from "../texts.ts";
 import type { RequestOptions } from "./connection.ts";
-import { ApiError, hasCode, hasExpired, requestJson, stream, withQuery } from "./connection.ts";
+import { ApiError, hasCode, requestJson, stream, withQuery } from "./connection.ts";
+import { onSessionEnd } from "./session.ts";
 
 export interface Column {
   name: string;
@@ -45,11 +46,15 @@ const batchWindowMs = 30;
  */
 const watchDelayMs = 100;
 const retryMs = 1_000;
+/** A watch is authorized only when it starts, so this limits how long a user who has lost a permission sees the objects. */
+const watchTimeoutSeconds = 60;
 /** The polling interval for resources that cannot be watched, or that the user cannot list yet. */
 const pollIntervalMs = 15_000;
 const notLoaded: Live<never> = { items: undefined, columns: [] };
 const emptyStore = new Store(notLoaded);
 const lists = new Map<string, LiveList>();
+
+onSessionEnd(() => lists.forEach((list) => list.close()));
 
 /** Lists and watches `path`, which may include selectors. Sends no request if `path` is undefined. */
 export function useObjects<T = object>(path: string | undefined): Live<KubeObject & T> {
@@ -113,13 +118,17 @@ class LiveList {
     this.#refCount += 1;
     return () =>
       setTimeout(() => {
-        if (--this.#refCount > 0) return;
-        this.#ended.abort();
-        this.#onEnd();
+        if (--this.#refCount === 0) this.close();
       }, 100);
   }
 
+  close(): void {
+    if (!this.#ended.signal.aborted) this.#onEnd();
+    this.#ended.abort();
+  }
+
   async #listAndWatch(signal: AbortSignal): Promise<void> {
+    let couldWatch = false;
     while (!signal.aborted) {
       let waitMs = retryMs;
       try {
@@ -129,11 +138,13 @@ class LiveList {
         // Clear the previous error if the new watch does not fail right away.
         const clearErrorTimer = this.store.value.error && setTimeout(() => this.#publish(), retryMs);
         await this.#watch(signal).finally(() => clearTimeout(clearErrorTimer));
+        couldWatch = true;
         // Avoid a busy loop if the watch ends immediately.
         waitMs = startMs + retryMs - performance.now();
       } catch (error) {
         const isRejected = hasCode(error, 400, 403, 404, 405);
-        if (isRejected) waitMs = pollIntervalMs;
+        // If a permission was withdrawn, the next list shows whether the user may still see the objects.
+        if (isRejected) [waitMs, couldWatch] = [couldWatch ? 0 : pollIntervalMs, false];
         // Relist on a 504 too: after a failover, the new node may be behind the previous one.
         const wasWatch = this.#resourceVersion !== undefined;
         if (isRejected || hasCode(error, 410, 504)) this.#resourceVersion = undefined;
@@ -146,7 +157,6 @@ class LiveList {
           });
       }
       await sleep(waitMs, signal);
-      await hasExpired.until((expired) => !expired, signal);
     }
   }
 
@@ -167,7 +177,12 @@ class LiveList {
   }
 
   async #watch(signal: AbortSignal): Promise<void> {
-    const query = { watch: true, allowWatchBookmarks: true, resourceVersion: this.#resourceVersion };
+    const query = {
+      watch: true,
+      allowWatchBookmarks: true,
+      resourceVersion: this.#resourceVersion,
+      timeoutSeconds: watchTimeoutSeconds,
+    };
     let watchError: ApiError | undefined;
     await streamLinesWhileVisible(withQuery(this.#path, query), { ...this.#accept, signal }, (line) => {
       const { type, object } = parseExactJson(line) as { type: string; object: Page };

@@ -5,6 +5,7 @@
 import type { PolicyRule } from "#kube/kinds/types/rbac-v1.d.ts";
 import { Store, useStore } from "../state.ts";
 import { requestJson } from "./connection.ts";
+import { onSessionEnd } from "./session.ts";
 
 /**
  * Like `kubectl auth can-i`. `id` is a kind's id with an optional subresource, such as "deployments.apps/scale". The
@@ -24,6 +25,8 @@ const retryMs = 3_000;
 const noNamespace = "-";
 const reviews = new Map<string, { status: ReviewStatus | undefined; expiresMs: number }>();
 const reviewsCompleted = new Store(0);
+
+onSessionEnd(() => reviews.clear());
 
 /** The returned function reports false until the review completes. The component then re-renders. */
 export function useCanI(): CanI {

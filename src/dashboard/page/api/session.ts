@@ -1,11 +1,25 @@
-/** Signs the user in and out. A user is authenticated by a token, a client certificate or `kubectl proxy`. */
+/**
+ * Signs the user in and out. A user is authenticated by a token, a client certificate or `kubectl proxy`.
+ *
+ * No step reloads the page: the user can cancel a reload, and the node that served the page may be down.
+ */
 import { userNamespaceKey, userTokenPrefix } from "#kube/contracts/users.ts";
 import { namespace } from "../route.ts";
 import { Store } from "../state.ts";
 import { texts } from "../texts.ts";
 import type { RequestOptions } from "./connection.ts";
-import { hasCode, hasExpired, requestJson, dashboardApi, token } from "./connection.ts";
-import { saveEncrypted, loadEncrypted } from "./encrypted-storage.ts";
+import {
+  dashboardApi,
+  hasCode,
+  initialServer,
+  rejections,
+  requestJson,
+  server,
+  token,
+  warnings,
+} from "./connection.ts";
+import { discardDrafts, drafts, loadDrafts, storeDrafts } from "./drafts.ts";
+import { clearStorage, saveEncrypted, loadEncrypted } from "./encrypted-storage.ts";
 
 interface UserInfo {
   username: string;
@@ -14,15 +28,32 @@ interface UserInfo {
 
 /** Undefined while nobody is signed in. */
 export const user = new Store<string | undefined>(undefined);
+/** True if the last session ended because the server rejected its credentials. */
+export const hasExpired = new Store(false);
 
-hasExpired.subscribe(() => hasExpired.value && void saveEncrypted("token", undefined));
+/** The user to whom the drafts and the tab's storage belong. */
+let owner = sessionStorage.getItem("user") ?? undefined;
+
+rejections.subscribe(() => {
+  if (user.value === undefined) return;
+  hasExpired.set(true);
+  endSession();
+});
+server.subscribe(() => sessionStorage.setItem("servers", usedServers().join(" ")));
+addEventListener("beforeunload", (event) => {
+  if (user.value !== undefined && drafts.value.size > 0) event.preventDefault();
+});
+
+/** Each module that keeps data of the cluster outside a component must register here. */
+export function onSessionEnd(forget: () => void): void {
+  user.subscribe(() => user.value === undefined && forget());
+}
 
 export async function resumeSession(): Promise<void> {
-  token.set(await loadEncrypted("token"));
+  const [bearer] = await Promise.all([loadEncrypted("token"), loadDrafts()]);
   // A stored token is not verified here: the first API responses show whether it is still valid.
-  const name = (token.value && sessionStorage.getItem("user")) ?? (await whoAmI({}))?.username;
-  hasExpired.set(false);
-  user.set(name);
+  const name = (bearer && owner) ?? (await whoAmI({ bearer: bearer ?? "" }))?.username;
+  if (name !== undefined) await beginSession(name, bearer);
 }
 
 /** Accepts a token, or the text of a kubeconfig from `trivet users add`. */
@@ -30,23 +61,45 @@ export async function signIn(text: string): Promise<void> {
   const bearer = new RegExp(`${userTokenPrefix}[\\da-f]{64}`).exec(text)?.[0] ?? text;
   const info = /^[!-~]+$/.test(bearer) ? await whoAmI({ bearer }) : undefined;
   if (info === undefined) throw new Error(texts.signIn.invalid);
-  const name = info.username;
-  const previousUser = sessionStorage.getItem("user");
-  // The stored data belongs to a different user.
-  if (previousUser !== null && previousUser !== name) sessionStorage.clear();
-  sessionStorage.setItem("user", name);
+  await beginSession(info.username, bearer);
+}
+
+/** Leaves the drafts only in memory, for the same user's next session. */
+export function signOut(): void {
+  // If a request fails, the user's shell sessions and cookies for proxied ports on that node expire on their own.
+  for (const root of usedServers())
+    dashboardApi("session", { method: "DELETE", root, bearer: token.value ?? "" }).catch(() => undefined);
+  endSession();
+  void clearStorage();
+}
+
+async function beginSession(name: string, bearer: string | undefined): Promise<void> {
+  if (owner !== undefined && owner !== name) {
+    discardDrafts();
+    namespace.set("");
+    await clearStorage();
+  }
+  owner = name;
+  storeDrafts();
   await saveEncrypted("token", bearer);
-  if (user.value !== undefined && user.value !== name) return location.reload();
+  sessionStorage.setItem("user", name);
   token.set(bearer);
   hasExpired.set(false);
   user.set(name);
 }
 
-export async function signOut(): Promise<void> {
-  // If this request fails, the user's shell sessions and cookies for proxied ports expire on their own.
-  await dashboardApi("session", { method: "DELETE", timeoutMs: 2_000 }).catch(() => undefined);
-  sessionStorage.clear();
-  location.reload();
+function endSession(): void {
+  token.set(undefined);
+  void saveEncrypted("token", undefined);
+  warnings.set([]);
+  user.set(undefined);
+}
+
+/** Returns the API servers that may hold shells or port links of this tab. */
+function usedServers(): string[] {
+  return [
+    ...new Set([initialServer, server.value, ...(sessionStorage.getItem("servers")?.split(" ") ?? [])]),
+  ];
 }
 
 /** Selects a namespace for a user without cluster-wide access: that of their service account or role, or "default". */

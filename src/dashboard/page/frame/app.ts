@@ -1,23 +1,23 @@
 /** The dashboard's root component. It shows the sign-in form, or the navigation and the page that the URL selects. */
 import { Fragment, h } from "preact";
 import { useEffect, useErrorBoundary, useRef, useState } from "preact/hooks";
-import { hasExpired, importWithRetry, server } from "../api/connection.ts";
+import { importWithRetry, server } from "../api/connection.ts";
 import { runHeartbeat } from "../api/heartbeat.ts";
 import { discover, kinds } from "../api/kinds.ts";
 import { resumeSession, user } from "../api/session.ts";
 import type { View } from "../html.ts";
-import { icon, tags } from "../html.ts";
+import { tags } from "../html.ts";
 import type * as laterViews from "../later.ts";
 import { Overview } from "../overview/overview.ts";
 import { route } from "../route.ts";
 import { useLoaded, useStore, useAbortableEffect } from "../state.ts";
 import { texts } from "../texts.ts";
-import { Toast, Dialog, emptyState, errorAlert, Heading } from "../widgets.ts";
+import { Toast, emptyState, errorAlert, Heading } from "../widgets.ts";
 import { Navigation, shortcutHrefs, TopBar } from "./navigation.ts";
 import { Notices } from "./notices.ts";
-import { SignIn } from "./sign-in.ts";
+import { Welcome } from "./sign-in.ts";
 
-const { div, h1, main, p } = tags;
+const { div, main } = tags;
 const discoveryIntervalMs = 120_000;
 
 export function App(): View | null {
@@ -25,21 +25,11 @@ export function App(): View | null {
   const resumed = useLoaded(() => resumeSession().then(() => true), []);
   if (name !== undefined) return h(Frame, {});
   if (resumed.value === undefined && resumed.error === undefined) return null;
-  return main(
-    ".welcome",
-    div(
-      ".card",
-      h1(".brand", icon("brand"), texts.frame.brand),
-      p({}, texts.signIn.lead),
-      errorAlert(resumed.error),
-      h(SignIn, {}),
-    ),
-  );
+  return h(Welcome, { error: resumed.error });
 }
 
 function Frame(): View {
   const parts = useStore(route);
-  const isExpired = useStore(hasExpired);
   const [isSearching, setSearching] = useState(false);
   const [isMenuOpen, setMenuOpen] = useState(false);
   const [isOverviewShown, setOverviewShown] = useState(false);
@@ -51,7 +41,7 @@ function Frame(): View {
     async () => (needsDeferredViews ? importWithRetry(importDeferredViews) : undefined),
     [needsDeferredViews],
   );
-  const discovery = useLoaded(discover, [useStore(server), isExpired], discoveryIntervalMs);
+  const discovery = useLoaded(discover, [useStore(server)], discoveryIntervalMs);
   const knownKinds = useStore(kinds);
   const pageKey = parts.slice(0, 4).join("/");
   useAbortableEffect(runHeartbeat, []);
@@ -91,7 +81,6 @@ function Frame(): View {
     isSearching &&
       deferredViews.value &&
       h(deferredViews.value.Search, { onClose: () => setSearching(false) }),
-    isExpired && h(Dialog, { title: texts.signIn.expired }, p({}, texts.signIn.expiredLead), h(SignIn, {})),
   );
 }
 

@@ -2,6 +2,7 @@
 import { h } from "preact";
 import { useEffect } from "preact/hooks";
 import { server, token } from "../api/connection.ts";
+import { drafts, newObjectsDraft } from "../api/drafts.ts";
 import { clusterStatus, isDisconnected } from "../api/heartbeat.ts";
 import { isCustom, kindById, kinds, titleOf } from "../api/kinds.ts";
 import { useRows } from "../api/live.ts";
@@ -9,7 +10,7 @@ import { canIIfKnown, useCanI } from "../api/permissions.ts";
 import { selectDefaultNamespace, signOut, user } from "../api/session.ts";
 import type { IconName, View } from "../html.ts";
 import { icon, tags } from "../html.ts";
-import { href, namespace, route } from "../route.ts";
+import { href, namespace, objectHref, route } from "../route.ts";
 import { useStore } from "../state.ts";
 import { texts } from "../texts.ts";
 import { actionButton } from "../widgets.ts";
@@ -159,12 +160,21 @@ function Account(): View {
   const node = useStore(clusterStatus)?.node ?? new URL(root).host;
   return div(
     ".account",
+    [...useStore(drafts).keys()].map(draftLink),
     useStore(isDisconnected)
       ? span(".pill.bad", texts.connection.none)
       : span(".pill.good", texts.connection.through(node)),
     span({ class: "user", title: name }, name.replace(/^system:serviceaccount:/, "")),
-    useStore(token) !== undefined && actionButton(texts.signIn.signOut, () => void signOut()),
+    useStore(token) !== undefined && actionButton(texts.signIn.signOut, signOut),
   );
+}
+
+function draftLink(draftName: string): View {
+  if (draftName === newObjectsDraft)
+    return a({ class: "draft", href: href("create") }, texts.frame.unsaved(texts.frame.newObjects));
+  const [id = "", objectNamespace, name = ""] = draftName.split("/");
+  const link = objectHref(id, { namespace: objectNamespace, name }, "yaml");
+  return a({ class: "draft", href: link }, texts.frame.unsaved(name));
 }
 
 /**

@@ -1,22 +1,48 @@
-/** The sign-in form. It is shown on the welcome page, and in a dialog when the session has expired. */
-import { useState } from "preact/hooks";
+/** The sign-in page. It replaces every other view as soon as a session ends. */
+import { h } from "preact";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { Issuer } from "../../protocol.ts";
-import { dashboardApi } from "../api/connection.ts";
-import { signIn } from "../api/session.ts";
+import { dashboardApi, server } from "../api/connection.ts";
+import { discardDrafts, drafts } from "../api/drafts.ts";
+import { runHeartbeat } from "../api/heartbeat.ts";
+import { hasExpired, signIn } from "../api/session.ts";
 import { signInWithOidc } from "../api/oidc.ts";
 import type { View } from "../html.ts";
-import { tags } from "../html.ts";
-import { useLoaded } from "../state.ts";
+import { icon, tags } from "../html.ts";
+import { useAbortableEffect, useLoaded, useStore } from "../state.ts";
 import { texts } from "../texts.ts";
-import { actionButton, errorAlert } from "../widgets.ts";
+import { actionButton, errorAlert, notice } from "../widgets.ts";
+import { Notices } from "./notices.ts";
 
-const { button, code, form, input, label, p } = tags;
+const { button, code, div, form, h1, input, label, main, p } = tags;
 
-export function SignIn(): View {
+export function Welcome({ error }: { error: Error | undefined }): View {
+  const draftCount = useStore(drafts).size;
+  const isExpired = useStore(hasExpired);
+  useAbortableEffect(runHeartbeat, []);
+  // The previous title may be the name of an object.
+  useLayoutEffect(() => void (document.title = texts.frame.brand), []);
+  return main(
+    ".welcome",
+    div(
+      ".card",
+      h1(".brand", icon("brand"), texts.frame.brand),
+      p({ role: "status" }, isExpired ? texts.signIn.expired : texts.signIn.lead),
+      h(Notices, {}),
+      draftCount > 0 &&
+        notice(texts.signIn.drafts(draftCount), actionButton(texts.editor.discard, discardDrafts)),
+      errorAlert(error),
+      h(SignIn, {}),
+    ),
+  );
+}
+
+function SignIn(): View {
   const [token, setToken] = useState("");
   const [error, setError] = useState<Error | undefined>(undefined);
   // Send no token: an expired one would be rejected before the request reaches the route.
-  const issuers = useLoaded(() => dashboardApi<Issuer[]>("issuers", { bearer: "" }), []).value ?? [];
+  const issuers =
+    useLoaded(() => dashboardApi<Issuer[]>("issuers", { bearer: "" }), [useStore(server)]).value ?? [];
   const onSubmit = (event: Event): void => {
     event.preventDefault();
     signIn(token.trim()).catch(setError);

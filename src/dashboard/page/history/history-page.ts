@@ -1,14 +1,14 @@
 /**
  * The dashboard's History page and tab. A slider selects a point in the undo history, Trivet's record of earlier object
  * versions, which the "past" endpoint serves. Each object that has changed since is shown with its diff, the author,
- * and a button to restore it.
+ * and buttons that open the server's plan for restoring it.
  */
 import { h } from "preact";
 import { useRef, useState } from "preact/hooks";
 import { formatDuration } from "#kube/kinds/time.ts";
-import type { ChangeHistory, HistoryChange, HistoryObject } from "../../protocol.ts";
+import type { ChangeHistory, HistoryChange, HistoryObject, UndoRequest } from "../../protocol.ts";
 import { dashboardApi, withQuery } from "../api/connection.ts";
-import { kinds } from "../api/kinds.ts";
+import { kinds, typeOf } from "../api/kinds.ts";
 import { useCanI } from "../api/permissions.ts";
 import { formatTime } from "../format.ts";
 import type { View } from "../html.ts";
@@ -16,14 +16,14 @@ import { tags } from "../html.ts";
 import { checkbox, filterBox } from "../list/controls.ts";
 import type { Subject } from "../object/subject.ts";
 import { namespace, objectHref } from "../route.ts";
-import { useLoaded, useNow, useStore, useTask } from "../state.ts";
+import { useLoaded, useNow, useStore } from "../state.ts";
 import { texts } from "../texts.ts";
-import { actionButton, showToast, emptyState, errorAlert, Heading, notice, pill } from "../widgets.ts";
+import { actionButton, emptyState, errorAlert, Heading, notice, pill } from "../widgets.ts";
 import { renderDiff } from "./diff.ts";
+import { taskTimeoutMs, UndoDialog } from "./undo-dialog.ts";
 
-const { a, details, div, i, input, li, ol, p, section, span, strong, summary, time, ul } = tags;
+const { a, button, details, div, i, input, li, ol, p, section, span, strong, summary, time, ul } = tags;
 const strings = texts.history;
-const taskTimeoutMs = 100_000;
 const maxObjects = 100;
 const initialChangeCount = 10;
 const tones = { created: "good", changed: "busy", deleted: "bad" } as const;
@@ -44,8 +44,7 @@ export function ObjectHistory({
 }: {
   subject: Subject;
 }): View {
-  const type = kind.group === "" ? kind.kind : `${kind.kind}.${kind.group}`;
-  return h(HistoryView, { scope: { type, namespace: objectNamespace, name } });
+  return h(HistoryView, { scope: { type: typeOf(kind), namespace: objectNamespace, name } });
 }
 
 function HistoryView({ scope }: { scope: Partial<HistoryObject> }): View {
@@ -59,6 +58,7 @@ function HistoryView({ scope }: { scope: Partial<HistoryObject> }): View {
   const [fromRevision, setFromRevision] = useState<number | undefined>(undefined);
   const [filter, setFilter] = useState("");
   const [showsSystem, setShowsSystem] = useState(scope.name !== undefined);
+  const [undoRequest, setUndoRequest] = useState<UndoRequest | undefined>(undefined);
   const nowMs = useNow(10_000);
   if (changeHistory === undefined) return errorAlert(loaded.error) ?? emptyState(texts.loading);
   if (changeHistory.startMs === undefined) return notice(strings.off);
@@ -88,6 +88,11 @@ function HistoryView({ scope }: { scope: Partial<HistoryObject> }): View {
     ([, older], [, newer]) => newer.at(-1)!.revision - older.at(-1)!.revision,
   );
   const refresh = () => setRefreshCount((count) => count + 1);
+  function onUndo(request: UndoRequest): void {
+    // Otherwise, the writes of the undo would push the other objects out of the initial range.
+    setFromRevision(first?.revision);
+    setUndoRequest(request);
+  }
   return div(
     ".stack",
     section(
@@ -129,40 +134,64 @@ function HistoryView({ scope }: { scope: Partial<HistoryObject> }): View {
       ".stack",
       objects
         .slice(0, maxObjects)
-        .map(([key, objectChanges]) => h(ChangedObject, { key, changes: objectChanges, onWritten: refresh })),
+        .map(([key, objectChanges]) =>
+          h(ChangedObject, { key, changes: objectChanges, isAlone: scope.name !== undefined, onUndo }),
+        ),
     ),
     objects.length > maxObjects && p(".hint", texts.andMore(objects.length - maxObjects)),
+    undoRequest &&
+      h(UndoDialog, { request: undoRequest, onWritten: refresh, onClose: () => setUndoRequest(undefined) }),
   );
 }
 
-/** `changes` are all changes to one object since the selected time. */
-function ChangedObject({ changes, onWritten }: { changes: HistoryChange[]; onWritten: () => void }): View {
+interface ChangedObjectProps {
+  /** All changes to one object since the selected time. */
+  changes: HistoryChange[];
+  /** True on the object's own page. */
+  isAlone: boolean;
+  onUndo: (request: UndoRequest) => void;
+}
+
+function ChangedObject({ changes, isAlone, onUndo }: ChangedObjectProps): View {
   const [first, last] = [changes[0]!, changes.at(-1)!];
   const { type, namespace: objectNamespace, name } = first;
-  const [kindName, ...group] = type.split(".");
-  const kind = useStore(kinds)?.find((each) => each.kind === kindName && each.group === group.join("."));
+  const kind = useStore(kinds)?.find((each) => typeOf(each) === type);
   const canI = useCanI();
-  const task = useTask();
   const isDeleted = last.action === "deleted";
   const outcome = isDeleted ? "deleted" : first.action === "created" ? "created" : "changed";
-  const differs = isDeleted || (first.action !== "created" && first.linesUntilNow.length > 0);
-  // An object that was created after the selected time is restored to its last state.
-  const { revision } = first.action === "created" ? last : first;
+  const headline = outcome === "created" ? first : last;
   // If the kind is unknown because its CRD was deleted, restoring the object also restores the CRD.
   const canWrite = kind
     ? canI(isDeleted ? "create" : "update", kind.id, objectNamespace, isDeleted ? "" : name)
     : canI("create", "customresourcedefinitions.apiextensions.k8s.io");
-  const restore = () =>
-    task.run(async () => {
-      const body = { type, namespace: objectNamespace, name, revision: revision - 1 };
-      showToast(
-        (await dashboardApi<string[]>("past", { body, timeoutMs: taskTimeoutMs }).finally(onWritten)).join(
-          "\n",
-        ),
-      );
-    });
+  const canRollBack = (change: HistoryChange) =>
+    canWrite && (isDeleted ? change.action === "changed" : change.linesUntilNow.length > 0);
+  const object = { type, namespace: objectNamespace, name };
+  const rollBack = ({ revision }: HistoryChange) => onUndo({ ...object, revision: revision - 1 });
   const title = objectNamespace === "" ? name : `${objectNamespace}/${name}`;
   const authorOf = ({ user, manager }: HistoryChange) => strings.by(user, manager);
+  const entry = (change: HistoryChange): View =>
+    li(
+      { key: change.revision },
+      time({}, formatTime(change.timeMs)),
+      div(
+        {},
+        div(
+          ".spread",
+          `${strings.actions[change.action]} ${authorOf(change)}`,
+          canRollBack(change) &&
+            button(
+              {
+                type: "button",
+                title: strings.rollBackChange(formatTime(change.timeMs)),
+                onClick: () => rollBack(change),
+              },
+              strings.rollBack,
+            ),
+        ),
+        change.lines.length > 0 && renderDiff(change.lines),
+      ),
+    );
   return li(
     ".card.changed",
     div(
@@ -173,40 +202,25 @@ function ChangedObject({ changes, onWritten }: { changes: HistoryChange[]; onWri
         " ",
         strong(
           {},
-          `${kindName} `,
+          `${type.split(".")[0]} `,
           kind && !isDeleted ? a({ href: objectHref(kind.id, first) }, title) : title,
         ),
         " ",
-        span(".hint", `${formatTime(last.timeMs)} ${authorOf(last)}`),
+        span(".hint", `${formatTime(headline.timeMs)} ${authorOf(headline)}`),
       ),
-      differs &&
-        canWrite &&
-        actionButton(task.isBusy ? texts.working : isDeleted ? strings.undelete : strings.rollBack, restore),
+      isDeleted
+        ? canWrite && actionButton(strings.undelete, () => onUndo(object))
+        : canRollBack(first) && actionButton(strings.rollBackToPoint, () => rollBack(first)),
     ),
-    errorAlert(task.error),
     first.linesUntilNow.length > 0
       ? renderDiff(first.linesUntilNow)
       : outcome === "changed" && p(".hint", strings.same),
     changes.length > 1 &&
       details(
-        {},
+        // A new object has no diff from the selected time, so only this list shows what happened to it.
+        { open: isAlone || outcome === "created" },
         summary({}, strings.steps(changes.length)),
-        ol(
-          ".timeline",
-          changes
-            .toReversed()
-            .map((each) =>
-              li(
-                {},
-                time({}, formatTime(each.timeMs)),
-                div(
-                  {},
-                  `${strings.actions[each.action]} ${authorOf(each)}`,
-                  each.lines.length > 0 && renderDiff(each.lines),
-                ),
-              ),
-            ),
-        ),
+        ol(".timeline", changes.toReversed().map(entry)),
       ),
   );
 }

@@ -4,6 +4,7 @@ import { useMemo, useState } from "preact/hooks";
 import type { Kind } from "../api/kinds.ts";
 import { discover, kindById, pathOf, titleOf } from "../api/kinds.ts";
 import { useRows } from "../api/live.ts";
+import { onSessionEnd } from "../api/session.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
 import { namespace } from "../route.ts";
@@ -17,6 +18,8 @@ import { Table } from "./table.ts";
 const { div, p, span } = tags;
 /** The last filter for each kind, which is restored when the user returns to the list. */
 const filters = new Map<string, string>();
+
+onSessionEnd(() => filters.clear());
 
 export function ListPage({ id }: { id: string }): View {
   const kind = kindById(id);

@@ -4,11 +4,11 @@
  */
 import { useEffect, useMemo, useState } from "preact/hooks";
 import { errorMessage } from "#lib/base/errors.ts";
-import { hasExpired, stream, withQuery } from "../api/connection.ts";
+import { server, stream, withQuery } from "../api/connection.ts";
 import { builtInPath } from "../api/kinds.ts";
 import { sleep } from "../state.ts";
 import type { LogLine } from "./log-buffer.ts";
-import { LogBuffer } from "./log-buffer.ts";
+import { LogBuffer, maxLogLines } from "./log-buffer.ts";
 
 export interface LogSource {
   /** Has the form "pod/container". */
@@ -83,9 +83,12 @@ class LogFollower {
     while (!signal.aborted) {
       const sinceTime = this.#buffer.lastTimeOf(source.name)?.replace(/\.\d+/, "");
       const append = this.#buffer.reader(source.name);
+      // A resumed stream must fill the gap, as far as the buffer can hold it.
+      const tail = sinceTime === undefined ? tailLines : maxLogLines + 1;
+      const root = server.value;
       try {
         await stream(
-          withQuery(logPath(source, this.#previous), { follow, tailLines, sinceTime }),
+          withQuery(logPath(source, this.#previous), { follow, tailLines: tail, sinceTime }),
           { signal },
           (text) => {
             this.#failures.delete(key);
@@ -93,6 +96,8 @@ class LogFollower {
             this.#scheduleUpdate();
           },
         );
+        // A failover ends the stream early.
+        if (server.value !== root) continue;
         if (!follow) append(undefined);
       } catch (error) {
         this.#failures.set(key, `${source.name}: ${errorMessage(error)}`);
@@ -101,7 +106,6 @@ class LogFollower {
       this.#scheduleUpdate();
       if (!follow) return;
       await sleep(retryMs, signal);
-      await hasExpired.until((expired) => !expired, signal);
     }
   }
 

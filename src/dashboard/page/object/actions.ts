@@ -29,6 +29,8 @@ import type { Subject } from "./subject.ts";
 
 const { div, input, label, p, span, strong } = tags;
 const strings = texts.actions;
+/** The field is an int32. */
+const maxReplicas = 2 ** 31 - 1;
 const dialogs = { scale: Scale, restart: Restart, rollBack: RollBack, drain: Drain, delete: Delete };
 
 export function Actions({ subject }: { subject: Subject }): View {
@@ -94,6 +96,7 @@ function Scale({ subject, onClose }: DialogProps): View {
       input({
         type: "number",
         min: 0,
+        max: maxReplicas,
         required: true,
         value: replicas,
         onInput: (event) => setReplicas(event.currentTarget.value),

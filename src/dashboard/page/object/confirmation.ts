@@ -18,7 +18,9 @@ export interface DialogProps {
   onClose: () => void;
 }
 
-interface ConfirmationProps extends DialogProps {
+interface ConfirmationProps {
+  subject: Pick<Subject, "name">;
+  onClose: () => void;
   verb: string;
   /** Performs the action. If undefined, the submit button is disabled. */
   onConfirm: (() => Promise<unknown>) | undefined;

@@ -112,12 +112,14 @@ export function Ports({ subject }: { subject: Subject }): View | undefined {
 
 export function Data({ subject: { kind, object } }: { subject: Subject }): View | undefined {
   if (kind.id !== "secrets" && kind.id !== "configmaps") return undefined;
-  const entries = Object.entries((object["data"] ?? {}) as Record<string, string>);
-  const items = entries.map(([name, value]) =>
+  const entriesOf = (field: string) => Object.entries((object[field] ?? {}) as Record<string, string>);
+  const items = entriesOf("data").map(([name, value]) =>
     kind.id === "secrets"
       ? h(SecretValue, { key: name, name, value })
       : li({ key: name }, strong({}, name), valueBlock(value)),
   );
+  for (const [name, value] of entriesOf("binaryData"))
+    items.push(li({ key: name }, strong({}, name), decodedBlock(value)));
   return items.length === 0 ? undefined : card(texts.object.data, undefined, ul(".entries", items));
 }
 
@@ -131,10 +133,17 @@ function SecretValue({ name, value }: { name: string; value: string }): View {
       strong({}, name),
       actionButton(isShown ? texts.secret.hide(name) : texts.secret.show(name), () => setShown(!isShown)),
     ),
-    isShown
-      ? valueBlock(new TextDecoder().decode(Uint8Array.fromBase64(value)))
-      : span({ class: "hint", "aria-hidden": "true" }, "••••••••••••"),
+    isShown ? decodedBlock(value) : span({ class: "hint", "aria-hidden": "true" }, "••••••••••••"),
   );
+}
+
+/** Bytes that are not text stay in base64, because a copy of the decoded value would differ from them. */
+function decodedBlock(base64: string): View | View[] {
+  try {
+    return valueBlock(new TextDecoder("utf-8", { fatal: true }).decode(Uint8Array.fromBase64(base64)));
+  } catch {
+    return [p(".hint", texts.secret.binary), valueBlock(base64)];
+  }
 }
 
 function valueBlock(value: string): View {

@@ -7,6 +7,7 @@ import { useRef, useState } from "preact/hooks";
 import { errorMessage } from "#lib/base/errors.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { requestJson, withQuery } from "../api/connection.ts";
+import { drafts, newObjectsDraft, useDraft } from "../api/drafts.ts";
 import { discover, kindOf, pathOf } from "../api/kinds.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
@@ -15,7 +16,7 @@ import { namespace, objectHref } from "../route.ts";
 import { useStore, useTask } from "../state.ts";
 import { texts } from "../texts.ts";
 import { actionButton, emptyState, errorAlert, Heading, pill } from "../widgets.ts";
-import { ManifestEditor, useDraft } from "./manifest-editor.ts";
+import { ManifestEditor } from "./manifest-editor.ts";
 import { writeOptions } from "./operations.ts";
 
 const { a, div, input, li, span, ul } = tags;
@@ -30,14 +31,16 @@ interface Outcome {
 
 export function CreatePage(): View {
   const { value: editorModule, error } = useLazyModule("editor");
-  const [text = "", setText] = useDraft<string>("new");
+  const [text = "", setText] = useDraft<string>(newObjectsDraft);
   const [outcomes, setOutcomes] = useState<Outcome[]>([]);
   const picker = useRef<HTMLInputElement>(null);
   const scope = useStore(namespace) || "default";
   const task = useTask();
   const add = async (sources: Blob[]): Promise<void> => {
     if (sources.reduce((sum, { size }) => sum + size, 0) > maxInputBytes) throw new Error(strings.tooLarge);
-    const added = await Promise.all(sources.map((each) => each.text()));
+    const added = await Promise.all(
+      sources.map(async (each) => editorModule!.decodeText(await each.bytes())),
+    );
     setText(
       [text, ...added]
         .filter((each) => each.trim() !== "")
@@ -63,7 +66,8 @@ export function CreatePage(): View {
       all.push(await create(object, scope));
       setOutcomes([...all]);
     }
-    if (all.every((each) => each.error === undefined)) setText(undefined);
+    const wasEditedMeanwhile = drafts.value.get(newObjectsDraft) !== text;
+    if (!wasEditedMeanwhile && all.every((each) => each.error === undefined)) setText(undefined);
   }
   return div(
     ".page.filling",
@@ -71,21 +75,21 @@ export function CreatePage(): View {
       Heading,
       { title: strings.title },
       span(".count", strings.into(scope)),
-      div(
-        ".tools",
-        input({
-          type: "file",
-          ref: picker,
-          hidden: true,
-          multiple: true,
-          accept: ".yaml,.yml,.json",
-          onChange: onFiles,
-        }),
-        actionButton(strings.fromFile, () => picker.current!.click()),
-        actionButton(strings.fromClipboard, () => task.run(paste)),
-        editorModule &&
+      editorModule &&
+        div(
+          ".tools",
+          input({
+            type: "file",
+            ref: picker,
+            hidden: true,
+            multiple: true,
+            accept: ".yaml,.yml,.json",
+            onChange: onFiles,
+          }),
+          actionButton(strings.fromFile, () => picker.current!.click()),
+          actionButton(strings.fromClipboard, () => task.run(paste)),
           actionButton(task.isBusy ? texts.working : strings.submit, () => task.run(createAll), "primary"),
-      ),
+        ),
     ),
     errorAlert(error ?? task.error),
     ul(
@@ -117,7 +121,7 @@ async function create(object: KubeObject, scope: string): Promise<Outcome> {
     if (kindOf(object) === undefined) await discover();
     const kind = kindOf(object);
     if (kind === undefined) throw new Error(texts.list.unknownKind);
-    const path = pathOf({ ...kind, apiVersion: object.apiVersion! }, object.metadata.namespace ?? scope);
+    const path = pathOf({ ...kind, apiVersion: object.apiVersion! }, object.metadata.namespace || scope);
     const { metadata } = await requestJson<KubeObject>(
       withQuery(path, { ...writeOptions, fieldValidation: "Strict" }),
       {

@@ -1,15 +1,18 @@
 /**
  * The YAML tab on the detail page of an object (`subject`). The manifest updates live until the user edits it. Saving
- * first shows the diff from a server-side dry run, and preserves concurrent changes.
+ * first shows the diff from a server-side dry run, and writes only over the version that the diff was made from.
  */
 import { h } from "preact";
 import { useMemo, useState } from "preact/hooks";
+import { equalJson } from "#lib/base/json.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { describeDifference } from "#ops/undo/object-changes.ts";
 import { hasCode, requestJson, withQuery } from "../api/connection.ts";
-import { pathOf } from "../api/kinds.ts";
+import { useDraft } from "../api/drafts.ts";
+import { pathOf, typeOf } from "../api/kinds.ts";
 import { useCanI } from "../api/permissions.ts";
 import { renderDiff } from "../history/diff.ts";
+import { UndoDialog } from "../history/undo-dialog.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
 import { useLazyModule } from "../parts/load.ts";
@@ -17,7 +20,7 @@ import { useTask } from "../state.ts";
 import { texts } from "../texts.ts";
 import { actionButton, showToast, emptyState, errorAlert, notice } from "../widgets.ts";
 import { Confirmation } from "./confirmation.ts";
-import { ManifestEditor, useDraft } from "./manifest-editor.ts";
+import { ManifestEditor } from "./manifest-editor.ts";
 import { merge } from "./merge.ts";
 import { writeOptions } from "./operations.ts";
 import type { Subject } from "./subject.ts";
@@ -27,6 +30,8 @@ const strings = texts.editor;
 const maxAttempts = 5;
 
 interface Review {
+  /** The version from which `lines` was computed. */
+  current: KubeObject;
   lines: string[];
   conflicts: string[];
 }
@@ -37,6 +42,7 @@ export function EditTab({ subject }: { subject: Subject }): View | undefined {
   const [draft, setDraft] = useDraft<{ base: string; text: string }>(`${kind.id}/${namespace}/${name}`);
   const [isHidden, setHidden] = useState(kind.id === "secrets");
   const [review, setReview] = useState<Review | undefined>(undefined);
+  const [isUndeleting, setUndeleting] = useState(false);
   const task = useTask();
   const canI = useCanI();
   const current = useMemo(() => editorModule?.toYaml(object) ?? "", [editorModule, object]);
@@ -54,15 +60,14 @@ export function EditTab({ subject }: { subject: Subject }): View | undefined {
     return first!;
   };
   const edit = () => ({ base: parseSingleObject(draft!.base), edited: parseSingleObject(draft!.text) });
-  const finish = (): void => {
+  async function save(): Promise<void> {
+    const outcome = await saveOrDryRun(subject, edit(), review!.current);
+    if (outcome !== undefined) {
+      setReview(outcome);
+      throw new Error(strings.changedAgain);
+    }
     setDraft(undefined);
     showToast(strings.saved(name));
-  };
-  async function save(): Promise<void> {
-    const outcome = await saveOrDryRun(subject, edit(), review!.conflicts);
-    if (outcome === undefined) return finish();
-    setReview(outcome);
-    throw new Error(strings.changedAgain);
   }
   const onEdit = (text: string): void => {
     const base = draft?.base ?? current;
@@ -83,11 +88,7 @@ export function EditTab({ subject }: { subject: Subject }): View | undefined {
       draft &&
         isDeleted &&
         canI("create", kind.id, namespace) &&
-        actionButton(
-          strings.createAgain,
-          () => task.run(() => recreate(subject, parseSingleObject(draft.text)).then(finish)),
-          "primary",
-        ),
+        actionButton(texts.history.undelete, () => setUndeleting(true), "primary"),
       draft && actionButton(strings.discard, () => task.run(async () => setDraft(undefined))),
       span(
         ".hint",
@@ -102,6 +103,11 @@ export function EditTab({ subject }: { subject: Subject }): View | undefined {
     ),
     draft && errorAlert(task.error),
     h(ManifestEditor, { editorModule, text: draft?.text ?? current, isReadOnly, onEdit }),
+    isUndeleting &&
+      h(UndoDialog, {
+        request: { type: typeOf(kind), namespace, name },
+        onClose: () => setUndeleting(false),
+      }),
     review &&
       h(
         Confirmation,
@@ -113,20 +119,26 @@ export function EditTab({ subject }: { subject: Subject }): View | undefined {
 }
 
 /**
- * Saves the edit and resolves with undefined if the user has seen all conflicts. If `seenConflicts` is missing or there
- * are new conflicts, it does a dry run instead and resolves with the result to review.
+ * Saves the edit and resolves with undefined if the object is still as `reviewed`. Otherwise, it does a dry run and
+ * resolves with the result to review.
  */
 async function saveOrDryRun(
   { kind, namespace, name }: Subject,
   { base, edited }: { base: KubeObject; edited: KubeObject },
-  seenConflicts?: readonly string[],
+  reviewed?: KubeObject,
 ): Promise<Review | undefined> {
   const path = pathOf(kind, namespace, name);
+  // Controllers keep writing the status, which matters only to an edit that changes it.
+  const editsStatus = !equalJson(base["status"], edited["status"]);
+  const contentOf = ({ status, metadata, ...rest }: KubeObject) => ({
+    ...rest,
+    metadata: { ...metadata, resourceVersion: "", generation: 0, managedFields: [] },
+    status: editsStatus && status,
+  });
   for (let attempt = 1; ; attempt++) {
     const current = await requestJson<KubeObject>(path);
     const { value, conflicts } = merge(base, edited, current);
-    const isConfirmed =
-      seenConflicts !== undefined && conflicts.every((each) => seenConflicts.includes(each));
+    const isConfirmed = reviewed !== undefined && equalJson(contentOf(reviewed), contentOf(current));
     const query = { ...writeOptions, fieldValidation: "Strict", dryRun: isConfirmed ? undefined : "All" };
     const body = {
       ...value,
@@ -134,20 +146,9 @@ async function saveOrDryRun(
     };
     try {
       const stored = await requestJson<KubeObject>(withQuery(path, query), { method: "PUT", body });
-      return isConfirmed ? undefined : { conflicts, lines: describeDifference(current, stored) };
+      return isConfirmed ? undefined : { current, conflicts, lines: describeDifference(current, stored) };
     } catch (error) {
       if (!hasCode(error, 409) || attempt === maxAttempts) throw error;
     }
   }
-}
-
-function recreate(
-  { kind, namespace }: Subject,
-  { status: _status, metadata, ...rest }: KubeObject,
-): Promise<unknown> {
-  const { name, labels, annotations } = metadata;
-  const body = { ...rest, metadata: { name, labels, annotations } };
-  return requestJson(withQuery(pathOf(kind, namespace), { ...writeOptions, fieldValidation: "Strict" }), {
-    body,
-  });
 }

@@ -1,7 +1,6 @@
-/** The manifest editor with documentation for the field under the cursor, and the storage of unsaved drafts. */
-import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+/** The manifest editor with documentation for the field under the cursor. */
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { requestJson } from "../api/connection.ts";
-import { saveEncrypted, loadEncrypted } from "../api/encrypted-storage.ts";
 import type { View } from "../html.ts";
 import { tags } from "../html.ts";
 import type { Editor, Help } from "../parts/editor.ts";
@@ -9,13 +8,10 @@ import type { LazyModule } from "../parts/load.ts";
 import { nonce } from "../parts/load.ts";
 import type { Schema } from "../parts/schema.ts";
 import { Schemas } from "../parts/schema.ts";
-import { useAbortableEffect } from "../state.ts";
 import { texts } from "../texts.ts";
 
 const { code, div, p, section, span } = tags;
 const schemas = new Map<string, Promise<Schemas | undefined>>();
-/** The drafts since the page was loaded. Encrypted storage keeps a copy across reloads. */
-const drafts = new Map<string, unknown>();
 
 interface EditorProps {
   editorModule: LazyModule<"editor">;
@@ -48,31 +44,6 @@ export function ManifestEditor(props: EditorProps): View {
         : p(".hint", texts.editor.helpLead),
     ),
   );
-}
-
-/** Stores an unsaved draft under `name`. The draft survives navigation, an expired session and a reload. */
-export function useDraft<T>(name: string): [T | undefined, (draft: T | undefined) => void] {
-  const [draft, setDraft] = useState(drafts.get(name) as T | undefined);
-  useAbortableEffect(
-    async (signal) => {
-      const stored = drafts.has(name) ? undefined : await loadEncrypted(`draft ${name}`);
-      if (stored !== undefined && !signal.aborted)
-        setDraft((current) => current ?? (JSON.parse(stored) as T));
-    },
-    [name],
-  );
-  useEffect(() => {
-    if (draft === undefined) return undefined;
-    const confirmUnload = (event: Event) => event.preventDefault();
-    addEventListener("beforeunload", confirmUnload);
-    return () => removeEventListener("beforeunload", confirmUnload);
-  }, [draft === undefined]);
-  function change(next: T | undefined): void {
-    drafts.set(name, next);
-    setDraft(next);
-    void saveEncrypted(`draft ${name}`, next === undefined ? undefined : JSON.stringify(next));
-  }
-  return [draft, change];
 }
 
 /**

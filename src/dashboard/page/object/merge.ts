@@ -1,4 +1,5 @@
 /** A three-way merge that applies a user's edit to the current version of an object. Pure. */
+import { equalJson } from "#lib/base/json.ts";
 
 export interface Merged<T> {
   value: T;
@@ -11,9 +12,8 @@ type Members = Map<string, unknown>;
 export function merge<T>(base: T, edited: T, current: T): Merged<T> {
   const conflicts: string[] = [];
   function mergeAt(path: string, ...sides: [unknown, unknown, unknown]): unknown {
-    const [baseJson, editedJson, currentJson] = sides.map((side) => JSON.stringify(side));
-    if (editedJson === baseJson) return sides[2];
-    if (currentJson === baseJson || currentJson === editedJson) return sides[1];
+    if (equalJson(sides[1], sides[0])) return sides[2];
+    if (equalJson(sides[2], sides[0]) || equalJson(sides[2], sides[1])) return sides[1];
     const isList = Array.isArray(sides[1]);
     const [baseMembers, editedMembers, currentMembers] = [
       sides[0] ?? (isList ? [] : {}),
@@ -24,7 +24,7 @@ export function merge<T>(base: T, edited: T, current: T): Merged<T> {
       conflicts.push(path);
       return sides[1];
     }
-    const members = [...new Set([...editedMembers.keys(), ...currentMembers.keys()])]
+    const members = mergeOrder(baseMembers, editedMembers, currentMembers)
       .map((name) => {
         const childPath = isList ? `${path}[${name}]` : path === "" ? name : `${path}.${name}`;
         return [
@@ -36,6 +36,18 @@ export function merge<T>(base: T, edited: T, current: T): Merged<T> {
     return isList ? members.map(([, value]) => value) : Object.fromEntries(members);
   }
   return { value: mergeAt("", base, edited, current) as T, conflicts };
+}
+
+/** Keeps the current order, unless the edit has changed the order. A name of the other side follows its predecessor. */
+function mergeOrder(base: Members, edited: Members, current: Members): string[] {
+  const shared = (side: Members, other: Members) => [...side.keys()].filter((name) => other.has(name));
+  const isReordered = !equalJson(shared(base, edited), shared(edited, base));
+  const [leading, other] = isReordered ? [edited, current] : [current, edited];
+  const order = [...leading.keys()];
+  const names = [...other.keys()];
+  for (const [index, name] of names.entries())
+    if (!leading.has(name)) order.splice(index === 0 ? 0 : order.indexOf(names[index - 1]!) + 1, 0, name);
+  return order;
 }
 
 /**

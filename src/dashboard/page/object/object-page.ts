@@ -132,10 +132,8 @@ function useObject(kind: Kind, namespace: string, name: string) {
   );
   const items = isWatchRejected ? polled.value : watched.items;
   const last = useRef<KubeObject | undefined>(undefined);
-  last.current = items?.[0] ?? last.current;
-  return {
-    object: last.current,
-    isDeleted: items?.length === 0,
-    error: isWatchRejected ? polled.error : watched.error,
-  };
+  const error = isWatchRejected ? polled.error : watched.error;
+  if (hasCode(error, 403)) last.current = undefined;
+  else if (polled.error === undefined) last.current = items?.[0] ?? last.current;
+  return { object: last.current, isDeleted: items?.length === 0, error };
 }

@@ -2,7 +2,7 @@
 import { useState } from "preact/hooks";
 import { toError } from "#lib/base/errors.ts";
 import type { PodSummary } from "../../protocol.ts";
-import { hasCode, hasExpired, withQuery } from "../api/connection.ts";
+import { hasCode, withQuery } from "../api/connection.ts";
 import { streamLinesWhileVisible } from "../api/live.ts";
 import type { Loaded } from "../state.ts";
 import { sleep, useAbortableEffect } from "../state.ts";
@@ -29,7 +29,6 @@ export function usePodSummary(namespace: string): Loaded<PodSummary> {
           setLoaded((last) => (last.value && !isRejected ? last : { error: toError(error) }));
         }
         await sleep(waitMs, signal);
-        await hasExpired.until((expired) => !expired, signal);
       }
     },
     [namespace],

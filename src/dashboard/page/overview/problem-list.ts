@@ -12,7 +12,7 @@ import { icon, tags } from "../html.ts";
 import { namespace as chosenNamespace, objectHref } from "../route.ts";
 import { useStore, useTask } from "../state.ts";
 import { texts } from "../texts.ts";
-import { actionButton, card, emptyState, errorAlert } from "../widgets.ts";
+import { actionButton, card, emptyState, errorAlert, notice } from "../widgets.ts";
 
 const { a, code, div, h2, li, p, section, span, strong, ul } = tags;
 const collapsedCount = 4;
@@ -97,9 +97,10 @@ export function Risks(): View {
     errorAlert(task.error),
     div(
       { "aria-live": "polite" },
+      report?.incomplete !== undefined && notice(report.incomplete),
       risks.length > 0
         ? ul(".risks", risks)
-        : emptyState(report === undefined ? strings.lead : (report.incomplete ?? strings.none)),
+        : report?.incomplete === undefined && emptyState(report ? strings.none : strings.lead),
       report && report.risks.length > maxRisks && p(".hint", texts.andMore(report.risks.length - maxRisks)),
     ),
   );

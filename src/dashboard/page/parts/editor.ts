@@ -6,14 +6,17 @@ import { autocompletion } from "@codemirror/autocomplete";
 import { defaultKeymap, history, historyKeymap } from "@codemirror/commands";
 import { yaml } from "@codemirror/lang-yaml";
 import { HighlightStyle, syntaxHighlighting } from "@codemirror/language";
+import type { Diagnostic as Mark } from "@codemirror/lint";
 import { linter } from "@codemirror/lint";
-import { Annotation, EditorState } from "@codemirror/state";
+import { Annotation, Compartment, EditorState } from "@codemirror/state";
 import { EditorView, highlightActiveLine, keymap, lineNumbers } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
 import type { Schemas } from "./schema.ts";
 import { cursorContextAt } from "./schema.ts";
+import type { Diagnostic } from "./yaml.ts";
 import { lintManifest } from "./yaml.ts";
 
+export { decodeText } from "#kube/yaml/source.ts";
 export { fromYaml, toYaml } from "./yaml.ts";
 
 export interface Help {
@@ -34,7 +37,10 @@ export interface EditorOptions {
 }
 
 export interface Editor {
-  /** Replaces the text without calling `onEdit`. The cursor keeps its position if the text around it is unchanged. */
+  /**
+   * Replaces the text without calling `onEdit`, and clears the undo history, so that only the user's own typing can be
+   * undone. The cursor keeps its position if the text around it is unchanged.
+   */
   setText(text: string): void;
   close(): void;
 }
@@ -77,6 +83,7 @@ export function createEditor(parent: HTMLElement, options: EditorOptions): Edito
         ).map((label) => ({ label, apply: `${label}: ` }));
     return { from: word.from, options: found, validFor: /^\w*$/ };
   }
+  const undoHistory = new Compartment();
   const view: EditorView = new EditorView({
     parent,
     doc: options.text,
@@ -87,16 +94,13 @@ export function createEditor(parent: HTMLElement, options: EditorOptions): Edito
       lineNumbers(),
       EditorView.lineWrapping,
       highlightActiveLine(),
-      history(),
+      undoHistory.of(history()),
       keymap.of([...defaultKeymap, ...historyKeymap]),
       yaml(),
       syntaxHighlighting(highlighting),
       autocompletion({ override: [complete], icons: false }),
       linter(async ({ state }) =>
-        (await lintManifest(state.doc.toString(), options.schemasOf)).map((each) => ({
-          ...each,
-          severity: "error",
-        })),
+        (await lintManifest(state.doc.toString(), options.schemasOf)).map((each) => markOf(state, each)),
       ),
       EditorView.updateListener.of(({ docChanged, selectionSet, state, transactions }) => {
         if (docChanged && !transactions.some((each) => each.annotation(programmaticChange)))
@@ -114,8 +118,20 @@ export function createEditor(parent: HTMLElement, options: EditorOptions): Edito
       while (tail < Math.min(old.length, text.length) - from && old.at(-1 - tail) === text.at(-1 - tail))
         tail++;
       const changes = { from, to: old.length - tail, insert: text.slice(from, text.length - tail) };
-      view.dispatch({ changes, annotations: programmaticChange.of(true) });
+      view.dispatch({
+        changes,
+        annotations: programmaticChange.of(true),
+        effects: undoHistory.reconfigure([]),
+      });
+      view.dispatch({ effects: undoHistory.reconfigure(history()) });
     },
     close: () => view.destroy(),
   };
+}
+
+function markOf({ doc }: EditorState, { line, text, message }: Diagnostic): Mark {
+  const { from, to, text: content } = doc.line(Math.min(line + 1, doc.lines));
+  const column = text === "" ? -1 : content.indexOf(text);
+  const range = column < 0 ? { from, to } : { from: from + column, to: from + column + text.length };
+  return { ...range, message, severity: "error" };
 }

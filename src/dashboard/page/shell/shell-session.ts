@@ -6,7 +6,7 @@ import { errorMessage } from "#lib/base/errors.ts";
 import type { ShellOutput, ShellTarget } from "../../protocol.ts";
 import { shellPath } from "../../protocol.ts";
 import type { RequestOptions } from "../api/connection.ts";
-import { hasCode, hasExpired, requestJson, server, withQuery } from "../api/connection.ts";
+import { hasCode, requestJson, server, withQuery } from "../api/connection.ts";
 import type { Screen } from "../parts/terminal.ts";
 import { sleep } from "../state.ts";
 import { texts } from "../texts.ts";
@@ -75,7 +75,6 @@ export async function streamOutput(
       if (hasCode(error, 403, 404)) return errorMessage(error);
       if (server.value !== shell.root) return texts.shell.nodeGone;
       await sleep(retryMs, signal);
-      await hasExpired.until((expired) => !expired, signal);
     }
   }
   return "";
@@ -101,7 +100,6 @@ export function createInputSender(
         onError(new Error(texts.shell.inputWaits(errorMessage(error))));
       }
       await sleep(retryMs, signal);
-      await hasExpired.until((expired) => !expired, signal);
     }
   }
   async function send(): Promise<void> {

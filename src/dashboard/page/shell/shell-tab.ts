@@ -34,12 +34,8 @@ const strings = texts.shell;
 
 export function ShellTab({ subject }: { subject: Subject }): View {
   const { namespace, name: pod, object } = subject;
-  const { containerStatuses, initContainerStatuses, ephemeralContainerStatuses } =
-    (object as Pod).status ?? {};
-  const running = [containerStatuses, initContainerStatuses, ephemeralContainerStatuses]
-    .flatMap((statuses) => statuses ?? [])
-    .filter(({ state }) => state?.running)
-    .map(({ name }) => name);
+  const { ephemeralContainerStatuses } = (object as Pod).status ?? {};
+  const running = runningContainers(object as Pod);
   const toolbar = useRef<HTMLDivElement>(null);
   const session = useShellSession(subject, () => toolbar.current?.querySelector("button")?.focus());
   const [container = running[0], setContainer] = useState(session.container);
@@ -95,6 +91,23 @@ export function ShellTab({ subject }: { subject: Subject }): View {
         onClose: () => setDebugDialogOpen(false),
       }),
   );
+}
+
+/** Returns the names in the order of the spec, so that the first is the one that kubectl would choose, if that runs. */
+function runningContainers({ metadata, spec, status }: Pod): string[] {
+  const running = [
+    status?.containerStatuses,
+    status?.initContainerStatuses,
+    status?.ephemeralContainerStatuses,
+  ]
+    .flatMap((statuses) => statuses ?? [])
+    .filter(({ state }) => state?.running)
+    .map(({ name }) => name);
+  const declared = [spec?.containers, spec?.initContainers, spec?.ephemeralContainers].flatMap((containers) =>
+    (containers ?? []).map(({ name }) => name),
+  );
+  const annotated = metadata.annotations?.["kubectl.kubernetes.io/default-container"] ?? "";
+  return [...new Set([annotated, ...declared])].filter((name) => running.includes(name));
 }
 
 /** Connects the pod's shell session to a terminal in `element`. `onLeave` moves the focus out of the terminal. */
