@@ -8,7 +8,7 @@ kubeScheduler: *withoutPods
 kubeProxy: *withoutPods
 coreDns: *withoutPods
 
-# Trivet's rules and dashboard replace etcd's, which assume gRPC, a quota, and one scrape target for each voter.
+# Trivet's rules and dashboard replace etcd's, which assume gRPC, defragmentation, and one scrape target for each voter.
 kubeEtcd: { enabled: false }
 
 defaultRules:

@@ -28,6 +28,8 @@ export interface WriteControl {
   /** Rejects the write unless this is still the leader's Raft term. */
   fenceTerm?: number | undefined;
   dryRun?: boolean;
+  /** See `Transaction.obeysQuota`. It does not apply to an object that is being deleted. */
+  obeysQuota?: boolean;
   /** Receives the revision of each committed write, for the audit author index. */
   authorRecorder?: { wrote(revision: number): void } | undefined;
 }
@@ -99,6 +101,7 @@ export class ObjectStore {
       compare: [{ key, operator: "=", target: "create", number: 0 }, ...(control.companions?.compare ?? [])],
       success: [{ type: "put", key, value }, ...(control.companions?.operations ?? [])],
       failure: [],
+      obeysQuota: control.obeysQuota === true,
       ...(control.fenceTerm === undefined ? {} : { fenceTerm: control.fenceTerm }),
     });
     if (!result.succeeded) {
@@ -202,6 +205,7 @@ export class ObjectStore {
       ],
       success: [operation, ...(decision.companions?.operations ?? [])],
       failure: [],
+      obeysQuota: control.obeysQuota === true && decision.object.metadata.deletionTimestamp === undefined,
       ...(control.fenceTerm === undefined ? {} : { fenceTerm: control.fenceTerm }),
     });
     if (!result.succeeded) return undefined;

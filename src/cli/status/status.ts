@@ -81,6 +81,7 @@ export function reportLines(status: StatusReport): string[] {
   if (status.replicatedVolumes !== undefined) lines.push(replicationLine(status.replicatedVolumes));
   if (status.etcdApi !== undefined) lines.push(`etcd API: ${status.etcdApi}`);
   lines.push(...backupLines(status, Date.now()));
+  if (status.datastoreQuota !== undefined) lines.push(quotaLine(status.datastoreQuota));
   if (status.undoHistory !== undefined) lines.push(undoLine(status.undoHistory, Date.now()));
   for (const warning of status.warnings ?? []) lines.push(`warning: ${warning}`);
   if (status.restarts !== undefined) lines.push(restartsLine(status.restarts));
@@ -115,6 +116,12 @@ export function reportLines(status: StatusReport): string[] {
   if (status.problems !== undefined) lines.push("", ...problemLines(status.problems));
   if (status.resilience !== undefined) lines.push("", ...resilienceLines(status.resilience));
   return lines;
+}
+
+function quotaLine({ data, memory }: NonNullable<NodeStatus["datastoreQuota"]>): string {
+  const used = ({ usedBytes, maxBytes }: typeof data): string =>
+    `${Math.ceil(usedBytes / 2 ** 20)} of ${Math.round(maxBytes / 2 ** 20)} MiB`;
+  return `quota: ${used(data)} for data${memory ? `, ${used(memory)} for objects in memory` : ""}`;
 }
 
 function undoLine(reach: NonNullable<NodeStatus["undoHistory"]>, nowMs: number): string {

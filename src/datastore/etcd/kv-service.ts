@@ -17,7 +17,12 @@ const maxRequestBytes = 1.5 * 1024 * 1024;
 
 export function kvService(backend: Backend, status: StatusCache): Service {
   const runOperation = async (operation: Operation): Promise<[ResponseHeader, OperationResult]> => {
-    const { revision, results } = await backend.transact({ compare: [], success: [operation], failure: [] });
+    const { revision, results } = await backend.transact({
+      compare: [],
+      success: [operation],
+      failure: [],
+      obeysQuota: true,
+    });
     return [await status.header(revision), results[0] as OperationResult];
   };
   return {
@@ -39,7 +44,7 @@ export function kvService(backend: Backend, status: StatusCache): Service {
       checkSize(parsed.putBytes);
       validateTransaction(parsed.transaction);
       await checkTransactionLoad(backend, parsed.transaction);
-      const result = await backend.transact(parsed.transaction);
+      const result = await backend.transact({ ...parsed.transaction, obeysQuota: true });
       const header = await status.header(result.revision);
       return (out) => writeTransaction(out, header, parsed, result);
     }),

@@ -47,7 +47,7 @@ export function maintenanceService(backend: Backend, status: StatusCache, mainte
         out.number(9, current.databaseBytes).flag(10, isLearner);
       };
     }),
-    // The store recovers from a full disk as soon as space is free, so there are no alarms to activate or disarm.
+    // The store accepts writes again as soon as space is free, so there are no alarms to activate or disarm.
     Alarm: unary(async (reader) => {
       const [action] = readIntegers(reader, 3);
       if (action === activateAlarm)

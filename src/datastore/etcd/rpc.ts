@@ -1,6 +1,7 @@
 /**
  * Builds gRPC methods from protobuf handlers, and maps errors to etcd's status codes and messages (api/v3rpc/rpctypes).
  */
+import { isQuotaError, spaceExceededMessage } from "#lib/backend/transaction.ts";
 import { StatusError } from "#lib/base/errors.ts";
 import type { Method } from "#lib/http2/grpc/call.ts";
 import type { FramedMessage } from "#lib/http2/grpc/message-reader.ts";
@@ -67,6 +68,7 @@ export function toStatus(error: unknown): Status {
       details: `grpc: error unmarshalling request: ${describeMalformed(error)}`,
     };
   if (!(error instanceof StatusError)) return { code: codes.internal, details: String(error) };
+  if (isQuotaError(error)) return { code: codes.resourceExhausted, details: spaceExceededMessage };
   const details = error.message;
   const code = codesByText.find(([pattern]) => pattern.test(details))?.[1];
   if (code !== undefined) return { code, details };

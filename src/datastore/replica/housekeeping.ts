@@ -51,6 +51,8 @@ export class Housekeeping {
     if (++this.#ticks % intervalTicks === 0) {
       sender.tick();
       this.#failIdleSnapshots();
+      // No write may follow a compaction, and only a checkpoint frees its space.
+      if (writable && state.store.isDiskLow) state.checkpoint("if due");
     }
     this.#compactLog();
     if (state.store.compactionPending && writable && !state.writesPaused) this.#compactHistory();

@@ -3,9 +3,11 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { FatalError } from "#lib/base/errors.ts";
+import { FatalError, hasCode } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
+import { diskSpace } from "#lib/host/disk-space.ts";
 import { writeFileAtomicSync } from "#lib/host/files.ts";
+import { memoryBytes } from "#lib/host/memory.ts";
 import { tryParseJson } from "#lib/base/validate.ts";
 import { FileStateDirectory } from "#datastore/store/state-directory.ts";
 import { correctIdentity, hasLogFiles, membersInStore, repairIdentity } from "./damage/identity-repair.ts";
@@ -21,7 +23,7 @@ import type { TlsTransportOptions } from "./peers/peer-transport.ts";
 import { recoverIfRequested } from "./backup/recover.ts";
 import { realClock, realRandom } from "./real-ports.ts";
 import { querySuccessor } from "./peers/succession.ts";
-import type { ReplicaOptions } from "./types.ts";
+import type { HostCapacity, ReplicaOptions } from "./types.ts";
 import { successionSchema } from "./peers/peer-messages.ts";
 import { everySecond } from "./every-second.ts";
 import type { ReplicaDirectory, ReplicaHost } from "./replica-host.ts";
@@ -50,7 +52,10 @@ export function realHost(
       () => String(new X509Certificate(tls.cert).toLegacyObject().subject.CN),
       logger,
     ),
-    config: { holdsFormat: () => formatHold !== undefined && existsSync(formatHold) },
+    config: {
+      holdsFormat: () => formatHold !== undefined && existsSync(formatHold),
+      measureHost: hostMeter(dataDir),
+    },
     listen: (options) =>
       TlsTransport.listen({
         ...settings,
@@ -60,6 +65,22 @@ export function realHost(
       }),
     querySuccessor: (peers, hello) =>
       querySuccessor({ peers, hello, tls, timeoutMs: successorQueryTimeoutMs }),
+  };
+}
+
+function hostMeter(dataDir: string): () => HostCapacity | undefined {
+  const memory = memoryBytes();
+  return () => {
+    try {
+      const { diskBytes, freeBytes } = diskSpace(dataDir);
+      // Reports are JSON, which has no Infinity.
+      const finite = (bytes: number): number => Math.min(bytes, Number.MAX_SAFE_INTEGER);
+      return { diskBytes: finite(diskBytes), freeBytes: finite(freeBytes), memoryBytes: memory };
+    } catch (error) {
+      // The replica's own writes report a lost directory or a failed disk.
+      if (hasCode(error, "ENOENT", "ENOTDIR", "EIO", "ESTALE", "ENOMEM")) return undefined;
+      throw error;
+    }
   };
 }
 

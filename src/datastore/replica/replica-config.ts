@@ -5,7 +5,7 @@ import type { FormatRange } from "#datastore/store/format.ts";
 import { supportedFormats } from "#datastore/store/format.ts";
 import type { Frame } from "./peers/frames.ts";
 import type { Reply } from "./ports.ts";
-import type { ReplicaTiming } from "./types.ts";
+import type { HostCapacity, ReplicaTiming } from "./types.ts";
 
 export interface ReplicaConfig {
   /** This member's ID, as 16 hex digits. */
@@ -22,6 +22,8 @@ export interface ReplicaConfig {
   formats: FormatRange;
   /** While this returns true, the cluster's format is not upgraded. */
   holdsFormat?: () => boolean;
+  /** Returns undefined if the disk cannot be measured. Without it, this member limits nothing. */
+  measureHost?: () => HostCapacity | undefined;
   /** Whether an earlier run has written the log, so that an empty log is a lost log. */
   hasLog?: boolean | undefined;
 }

@@ -34,6 +34,7 @@ export class StatusFeed {
       status.failuresToQuorumLoss,
       status.voterTarget,
       status.writeProblem,
+      status.quota?.lacksSpace,
       status.corruption,
       status.decisions.at(-1),
       status.members.map((member) => ({ ...member, lagEntries: 0, clockOffsetSeconds: 0 })),

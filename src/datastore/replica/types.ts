@@ -82,6 +82,30 @@ export interface ReplicaMemberStatus extends MemberRecord, MemberAssessment {
   flushMs?: number;
 }
 
+/** The disk of a member's data directory, and its memory. */
+export interface HostCapacity {
+  diskBytes: number;
+  freeBytes: number;
+  memoryBytes: number;
+}
+
+export interface QuotaLimit {
+  usedBytes: number;
+  maxBytes: number;
+  /** The name of the member, and its resource, from which the limit follows. */
+  member: string;
+  resource: "disk" | "memory";
+}
+
+/** Writes that add data are refused once a limit is reached. */
+export interface QuotaStatus {
+  data: QuotaLimit;
+  /** The estimated memory that the objects need on a control-plane node. */
+  memory?: QuotaLimit;
+  /** A quorum needs a voter whose disk is nearly full, so only deletions and the cluster's own writes are accepted. */
+  lacksSpace: boolean;
+}
+
 /** The datastore's part of `trivet status`. Liveness and lag come from the leader. */
 export interface ReplicaStatus {
   ready: boolean;
@@ -95,6 +119,8 @@ export interface ReplicaStatus {
   committedIndex: number;
   databaseBytes: number;
   logBytes: number;
+  /** Absent before the first leader, and with an external etcd. */
+  quota?: QuotaStatus | undefined;
   /** How many more voters may fail before writes stop; -1 when they have stopped. */
   failuresToQuorumLoss: number;
   /** True when the loss of any one node leaves the datastore writable. */

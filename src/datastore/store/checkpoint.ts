@@ -74,6 +74,8 @@ export class Checkpointer {
   #started = false;
   #running = false;
   #closed = false;
+  /** While set, the WAL is truncated early, even if that pauses writes. */
+  isDiskLow = false;
 
   constructor(
     path: string,
@@ -101,6 +103,7 @@ export class Checkpointer {
 
   #isDue(sizeBytes: number): boolean {
     const { walBytes, largeWalBytes } = this.#limits;
+    if (this.isDiskLow) return sizeBytes >= walBytes / 8;
     if (sizeBytes < walBytes || sizeBytes >= largeWalBytes) return sizeBytes >= walBytes;
     return sizeBytes >= this.#openFiles().database.sizeBytes;
   }
@@ -169,7 +172,7 @@ export class Checkpointer {
       this.#endRead();
     }
     const rest = wal.sizeBytes - sizeBytes;
-    if (this.#closed || (rest > restBytes && wal.sizeBytes < maxWalBytes)) return;
+    if (this.#closed || (rest > restBytes && wal.sizeBytes < maxWalBytes && !this.isDiskLow)) return;
     events.onPauseWrites(true);
     try {
       await this.#truncateWal(wal, database);

@@ -2,7 +2,7 @@
 
 import type { KeyIndex } from "./key-index.ts";
 import type { StorePosition } from "./stored-position.ts";
-import type { HistoryRow, Statements } from "./tables.ts";
+import type { HistoryRow, SizedRow, Statements } from "./tables.ts";
 import { firstRowSince } from "./tables.ts";
 
 interface CompactionOptions {
@@ -10,10 +10,10 @@ interface CompactionOptions {
   index: KeyIndex;
   /** Throws if the row does not match its checksum. */
   verify(row: HistoryRow): void;
-  onDeleted(row: DeletedRow): void;
+  onDeleted(row: DeletedRow, key: string): void;
 }
 
-type DeletedRow = Pick<HistoryRow, "id" | "previous" | "checksum" | "place" | "size">;
+type DeletedRow = SizedRow<Pick<HistoryRow, "id" | "previous" | "checksum" | "place" | "size">>;
 type Candidate = Pick<HistoryRow, "id" | "key" | "revision" | "version" | "previous">;
 
 /** Examines at most `limit` rows, and returns the progress for the next step. */
@@ -52,6 +52,6 @@ function deleteTombstone(options: CompactionOptions, { id, key }: Candidate): vo
 /** Returns undefined if the row was already deleted. The key keeps a corrupt link from deleting another key's row. */
 function deleteRow(options: CompactionOptions, id: number, key: string): DeletedRow | undefined {
   const row = options.statements.deleteRow.get(id, key) as DeletedRow | undefined;
-  if (row !== undefined) options.onDeleted(row);
+  if (row !== undefined) options.onDeleted(row, key);
   return row;
 }

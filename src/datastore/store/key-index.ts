@@ -9,8 +9,10 @@
 
 import { crc32 } from "node:zlib";
 import { corruptError } from "./corruption.ts";
-import type { HistoryRow, RowHead, Statements } from "./tables.ts";
+import type { HistoryRow, RowHead, SizedRow, Statements } from "./tables.ts";
 import { endOfKeys } from "./tables.ts";
+import type { Usage } from "./usage.ts";
+import { addUsage } from "./usage.ts";
 
 /** The keys from `start` to the start of the next block. */
 interface Block {
@@ -22,7 +24,9 @@ interface Block {
 }
 
 /** A key's latest row, and the row ID under which the key is listed in the `current` or `gone` table. */
-export type LatestRow = HistoryRow & { named: number };
+export type LatestRow = SizedRow<HistoryRow> & { named: number };
+
+type SizedHead = SizedRow<RowHead>;
 
 const maxBlockKeys = 64;
 /** A fingerprint has 53 bits: a hash of the key, whether the key exists, and a checksum of the row. */
@@ -36,6 +40,7 @@ export class KeyIndex {
   /** The number of existing keys by lease ID. */
   readonly #leaseKeys = new Map<string, number>();
   #digests = { existing: 0, deleted: 0 };
+  #usage: Usage = { dataBytes: 0, memoryBytes: 0 };
 
   constructor(statements: Statements) {
     this.#statements = statements;
@@ -50,11 +55,16 @@ export class KeyIndex {
     return this.#digests;
   }
 
+  get usage(): Usage {
+    return { ...this.#usage };
+  }
+
   /** Rebuilds the index from the database. The caller must verify `digests` afterwards. */
   reload(): void {
     let block: Block = { start: "", fingerprints: [], revision: 0 };
     this.#blocks = [block];
     this.#leaseKeys.clear();
+    this.#usage = { dataBytes: 0, memoryBytes: 0 };
     this.#digests = { existing: 0, deleted: 0 };
     for (const head of this.#scan("", endOfKeys)) {
       if (block.fingerprints.length >= maxBlockKeys / 2) {
@@ -114,7 +124,7 @@ export class KeyIndex {
   }
 
   /** Records that the database has a new latest row for a key. `after` is undefined if its tombstone was compacted. */
-  replace(key: string, before: RowHead | undefined, after: RowHead | undefined): void {
+  replace(key: string, before: SizedHead | undefined, after: SizedHead | undefined): void {
     const at = this.#locate(key);
     const block = this.#blocks[at]!;
     if (before !== undefined) {
@@ -133,15 +143,16 @@ export class KeyIndex {
     return this.#blocks[at + 1]?.start;
   }
 
-  #add(block: Block, head: RowHead): void {
+  #add(block: Block, head: SizedHead): void {
     block.fingerprints.push(fingerprintOf(head));
     block.revision = Math.max(block.revision, head.revision);
     this.#tally(head, 1);
   }
 
-  #tally(head: RowHead, sign: 1 | -1): void {
+  #tally(head: SizedHead, sign: 1 | -1): void {
     const kind = head.version > 0 ? "existing" : "deleted";
     this.#digests[kind] = (this.#digests[kind] + sign * headChecksum(head)) >>> 0;
+    if (head.version > 0) addUsage(this.#usage, head.key, head.valueBytes, sign);
     if (head.lease === "0") return;
     const keys = (this.#leaseKeys.get(head.lease) ?? 0) + sign;
     if (keys === 0) this.#leaseKeys.delete(head.lease);
@@ -171,9 +182,9 @@ export class KeyIndex {
     return heads;
   }
 
-  *#scan(start: string, end: string): Generator<RowHead> {
+  *#scan(start: string, end: string): Generator<SizedHead> {
     let last: string | undefined;
-    for (const head of this.#statements.latestHeads.iterate({ start, end }) as Iterable<RowHead>) {
+    for (const head of this.#statements.latestHeads.iterate({ start, end }) as Iterable<SizedHead>) {
       const { key, id, revision, create_revision: created, version, lease } = head;
       const isInOrder = typeof key === "string" && (last === undefined || key > last);
       // A corrupt record header turns 0 into NULL or an empty string, which have the same fingerprint.

@@ -50,7 +50,16 @@ import { scrubStore } from "./scrub.ts";
 import type { Digests, StorePosition } from "./stored-position.ts";
 import { checkDigests, decodePosition, emptyPosition, encodePosition } from "./stored-position.ts";
 import type { HistoryRow, Statements } from "./tables.ts";
-import { checkIntegrity, inspectDatabase, isOutOfSpace, openDatabase, prepareStatements } from "./tables.ts";
+import {
+  checkIntegrity,
+  inspectDatabase,
+  isOutOfSpace,
+  measureRows,
+  openDatabase,
+  prepareStatements,
+} from "./tables.ts";
+import type { Usage } from "./usage.ts";
+import { rowBytes } from "./usage.ts";
 import { FileValueDisk, valuesPath } from "./value-disk.ts";
 import type { ValueDisk } from "./value-files.ts";
 import { ValueFiles } from "./value-files.ts";
@@ -95,6 +104,7 @@ export interface StoreParts {
 interface Savepoint {
   position: StorePosition;
   digests: Digests;
+  storedBytes: number;
 }
 
 /** A metadata value that was set since the last commit, after the entry at `index`. */
@@ -137,6 +147,7 @@ export class Store implements TransactionState, WatchHistory {
   #uncommittedMeta: UncommittedMeta[] = [];
   #uncommittedBytes = 0;
   #loadedBytes = 0;
+  #storedBytes: number;
   readonly leases: LeaseTable;
   readonly #meta: MetaTable;
   readonly #index: KeyIndex;
@@ -153,6 +164,8 @@ export class Store implements TransactionState, WatchHistory {
   readonly #overrides: StoreParts;
   #checkpointer: Checkpointer | undefined;
   #closed = false;
+  /** While set, checkpoints are due as soon as they can free disk space. */
+  isDiskLow = false;
   /** Called before a read throws because of corruption, which the reader may be unable to handle. */
   onCorruption: ((error: Error) => void) | undefined;
   /**
@@ -177,6 +190,7 @@ export class Store implements TransactionState, WatchHistory {
       this.#meta = new MetaTable(this.#statements);
       this.#index = new KeyIndex(this.#statements);
       this.#position = this.#readVerifiedPosition();
+      this.#storedBytes = measureRows(this.#database);
     } catch (error) {
       if (this.#ownsDatabase) this.#database.close();
       throw error;
@@ -224,7 +238,7 @@ export class Store implements TransactionState, WatchHistory {
   }
 
   #savepoint(): Savepoint {
-    return { position: { ...this.#position }, digests: this.digests };
+    return { position: { ...this.#position }, digests: this.digests, storedBytes: this.#storedBytes };
   }
 
   /**
@@ -257,6 +271,20 @@ export class Store implements TransactionState, WatchHistory {
 
   get compactRevision(): number {
     return this.#position.compactRevision;
+  }
+
+  get usage(): Usage {
+    return this.#index.usage;
+  }
+
+  /** The size of all rows: the data and its history. */
+  get storedBytes(): number {
+    return this.#storedBytes;
+  }
+
+  /** Includes compacted rows until `compactStep` has deleted them. */
+  get historyBytes(): number {
+    return this.#storedBytes - this.usage.dataBytes;
   }
 
   get databaseBytes(): number {
@@ -369,7 +397,8 @@ export class Store implements TransactionState, WatchHistory {
     }
   }
 
-  #resetTo({ position, digests }: Savepoint): void {
+  #resetTo({ position, digests, storedBytes }: Savepoint): void {
+    this.#storedBytes = storedBytes;
     this.#position = { ...position };
     this.#events = [];
     this.#digests.history = digests["history"]!;
@@ -561,7 +590,8 @@ export class Store implements TransactionState, WatchHistory {
         statements: this.#statements,
         index: this.#index,
         verify: (row) => this.verifyRow(row),
-        onDeleted: ({ checksum, place, size }) => {
+        onDeleted: ({ checksum, place, size, valueBytes }, key) => {
+          this.#storedBytes -= rowBytes(key, valueBytes);
           this.#digests.history = (this.#digests.history - checksum) >>> 0;
           if (place !== null) this.#values?.release(place, size ?? 0);
         },
@@ -588,8 +618,9 @@ export class Store implements TransactionState, WatchHistory {
     return this.#committed.position.index;
   }
 
-  /** Whether the WAL is large enough that `checkpoint` should be called. */
+  /** Whether `checkpoint` should be called, because the WAL is large or the disk needs the space of unused value files. */
   get checkpointDue(): boolean {
+    if (this.isDiskLow && this.#readers.size === 0 && this.#values?.unneeded.length) return true;
     return this.path !== ":memory:" && this.#getCheckpointer().due;
   }
 
@@ -650,6 +681,7 @@ export class Store implements TransactionState, WatchHistory {
 
   #getCheckpointer(): Checkpointer {
     this.#checkpointer ??= new Checkpointer(this.path, this.#database, () => this.commit());
+    this.#checkpointer.isDiskLow = this.isDiskLow;
     return this.#checkpointer;
   }
 
@@ -750,6 +782,7 @@ export class Store implements TransactionState, WatchHistory {
     const id = Number(lastInsertRowid);
     if (place !== undefined) this.#values?.put(place, id, value);
     link(id);
+    this.#storedBytes += rowBytes(key, value.length);
     this.#digests.history = (this.#digests.history + checksum) >>> 0;
     this.#index.replace(key, previous, {
       id,
@@ -759,6 +792,7 @@ export class Store implements TransactionState, WatchHistory {
       version,
       lease,
       checksum,
+      valueBytes: value.length,
     });
   }
 }

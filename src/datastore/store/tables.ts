@@ -18,6 +18,7 @@ import { crc32 } from "node:zlib";
 import { corruptError } from "./corruption.ts";
 import { checkFormat, supportedFormats } from "./format.ts";
 import { withDescriptorReserve } from "#lib/host/descriptors.ts";
+import { rowOverheadBytes } from "./usage.ts";
 
 export type Statements = Record<keyof typeof queries, StatementSync>;
 
@@ -40,6 +41,9 @@ export type HistoryRow = {
   /** See row-checksum.ts. */
   checksum: number;
 };
+
+/** A row as `KeyIndex` reads it. */
+export type SizedRow<Row> = Row & { valueBytes: number };
 
 /** The columns that describe a version without its value. */
 export type RowHead = Omit<HistoryRow, "value" | "place" | "size" | "previous">;
@@ -118,6 +122,15 @@ function checkSchemaVersion(database: DatabaseSync, path: string): void {
   if (layout === 0) database.exec(`PRAGMA user_version = ${schemaFormat}`);
 }
 
+/** An SQL expression for the size of a row's value. It is bounded, because a corrupt size is found only when it is used. */
+const valueBytes = `min(max(CAST(ifnull(size, ifnull(length(value), 0)) AS INTEGER), 0), ${16 << 20})`;
+
+/** Returns the sum of `rowBytes` over all rows. */
+export function measureRows(database: DatabaseSync): number {
+  const sql = `SELECT total(${rowOverheadBytes} + octet_length(key) + ${valueBytes}) FROM history`;
+  return Number(selectOne(database, sql));
+}
+
 /** Checks SQLite's own structures. This reads every page, but no value file. */
 export function checkIntegrity(database: DatabaseSync): void {
   const problem = String(selectOne(database, "PRAGMA integrity_check(1)"));
@@ -152,13 +165,13 @@ const newest = "ifnull((SELECT n.newest FROM newer n WHERE n.id = c.id), c.id)";
 /** For a range without an upper bound, pass `endOfKeys` as the end. */
 const queries = {
   latestRow: `
-    SELECT ${columns}, c.id AS named FROM current c JOIN history h ON h.id = ${newest} WHERE c.key = :key
-    UNION ALL SELECT ${columns}, c.id FROM gone c JOIN history h ON h.id = c.id WHERE c.key = :key`,
+    SELECT ${columns}, ${valueBytes} AS valueBytes, c.id AS named FROM current c JOIN history h ON h.id = ${newest} WHERE c.key = :key
+    UNION ALL SELECT ${columns}, 0, c.id FROM gone c JOIN history h ON h.id = c.id WHERE c.key = :key`,
   /** If a key does not lead to a row of its own, the other columns are null. */
   latestHeads: `
-    SELECT c.key, ${headColumns} FROM current c LEFT JOIN history h ON h.id = ${newest} AND h.key = c.key
+    SELECT c.key, ${headColumns}, ${valueBytes} AS valueBytes FROM current c LEFT JOIN history h ON h.id = ${newest} AND h.key = c.key
       WHERE c.key >= :start AND c.key < :end
-    UNION ALL SELECT c.key, ${headColumns} FROM gone c LEFT JOIN history h ON h.id = c.id AND h.key = c.key
+    UNION ALL SELECT c.key, ${headColumns}, 0 FROM gone c LEFT JOIN history h ON h.id = c.id AND h.key = c.key
       WHERE c.key >= :start AND c.key < :end
     ORDER BY 1`,
   row: `SELECT ${columns} FROM history h WHERE h.id = ?`,
@@ -181,7 +194,7 @@ const queries = {
   removeGone: "DELETE FROM gone WHERE key = ?",
   compactCandidates:
     "SELECT id, key, revision, version, previous FROM history WHERE id >= ? AND revision <= ? ORDER BY id LIMIT ?",
-  deleteRow: "DELETE FROM history WHERE id = ? AND key = ? RETURNING id, previous, checksum, place, size",
+  deleteRow: `DELETE FROM history WHERE id = ? AND key = ? RETURNING id, previous, checksum, place, size, ${valueBytes} AS valueBytes`,
   placeOf: "SELECT place, size FROM history WHERE id = ?",
   setPlace: "UPDATE history SET place = ? WHERE id = ?",
   valueFiles: "SELECT number, used_bytes AS usedBytes, needed_bytes AS neededBytes FROM value_files",

@@ -92,6 +92,11 @@ export interface Transaction {
    * that their writes succeed only while their node is the leader.
    */
   fenceTerm?: number;
+  /**
+   * Lets a replica refuse the transaction (ServiceUnavailable) if it adds data beyond the quota, or stores a value while
+   * the disks are nearly full. Users' writes set it. Deletions and the writes that keep the cluster running do not.
+   */
+  obeysQuota?: boolean;
 }
 
 export type OperationResult =

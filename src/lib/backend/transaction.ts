@@ -89,6 +89,18 @@ export function compactedError(): StatusError {
   return new StatusError("Expired", "etcdserver: mvcc: required revision has been compacted");
 }
 
+export const spaceExceededMessage = "etcdserver: mvcc: database space exceeded";
+
+/** The cause's reason identifies the error after it has crossed a thread or a connection. */
+export function quotaError(explanation: string): StatusError {
+  const details = { causes: [{ reason: "QuotaExceeded" }] };
+  return new StatusError("ServiceUnavailable", `${spaceExceededMessage}: ${explanation}`, { details });
+}
+
+export function isQuotaError(error: StatusError): boolean {
+  return error.details?.causes?.[0]?.reason === "QuotaExceeded";
+}
+
 export function futureRevisionError(): StatusError {
   return new StatusError("BadRequest", "etcdserver: mvcc: required revision is a future revision");
 }

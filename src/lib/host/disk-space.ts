@@ -7,12 +7,16 @@ import type { Logger } from "#lib/base/ports.ts";
 /** Below this, writes fail sooner or later, although deleted files keep making space for a few. */
 export const fullDiskBytes = 32 * 2 ** 20;
 
-/** Returns 0 if no file can be created, because there is no free inode. */
-export function freeBytes(path: string): number {
+/** `freeBytes` is 0 if no file can be created, because there is no free inode. */
+export function diskSpace(path: string): { diskBytes: number; freeBytes: number } {
   const { bavail, bsize, blocks, files, ffree } = statfsSync(path);
   // Some file systems report no totals.
-  if (blocks === 0) return Infinity;
-  return files > 0 && ffree === 0 ? 0 : bavail * bsize;
+  if (blocks === 0) return { diskBytes: Infinity, freeBytes: Infinity };
+  return { diskBytes: blocks * bsize, freeBytes: files > 0 && ffree === 0 ? 0 : bavail * bsize };
+}
+
+export function freeBytes(path: string): number {
+  return diskSpace(path).freeBytes;
 }
 
 export function isDiskFull(path: string): boolean {

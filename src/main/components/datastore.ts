@@ -19,6 +19,7 @@ import type { NodePaths } from "#cluster/state/paths.ts";
 import { nodePaths } from "#cluster/state/paths.ts";
 import { peerTls } from "#cluster/pki/renewal.ts";
 import { createMembershipRecorder, restartMode } from "#cluster/state/last-membership.ts";
+import { createReserveReleaser } from "./disk-reserve.ts";
 import { createCorruptionLogger, exitAfterFailure, explainFailedOpen } from "./failed-datastore.ts";
 
 /** Returns the node's PKI without waiting for the datastore. `opening` resolves when the datastore is open. */
@@ -58,6 +59,7 @@ async function openReplica(
   });
   replica.onStatus(createMembershipRecorder(dataDir, logger));
   replica.onStatus(createCorruptionLogger(node));
+  replica.onStatus(createReserveReleaser(dataDir, logger));
   return replica;
 }
 

@@ -19,6 +19,7 @@ import { nodePaths } from "#cluster/state/paths.ts";
 import { watchRotation } from "#cluster/rotation/check-in/watch-rotation.ts";
 import type { NodeContext } from "../components/context.ts";
 import { exitAfterFailure, explainFailedOpen } from "../components/failed-datastore.ts";
+import { createReserveReleaser } from "../components/disk-reserve.ts";
 import { composeStatus, replicaWarnings, serveWitnessStatus } from "#ops/status/compose-status.ts";
 
 export async function startWitness(
@@ -46,11 +47,13 @@ export async function startWitness(
     ...(settings.voters === undefined ? {} : { targets: { voters: settings.voters } }),
   } satisfies ReplicaSettings;
   const node = { dataDir, identity, logger };
+  const releaseReserve = createReserveReleaser(dataDir, logger);
   const recordMembership = createMembershipRecorder(dataDir, logger);
   const replica = await retryOnFullDisk("open the datastore", node, () =>
     openInterruptible(replicaSettings, logger, {
       onStatus(status) {
         recordMembership(status);
+        releaseReserve(status);
         if (!status.ready) follower.checkSoon();
       },
       onReopened: () => follower.checkNow(),

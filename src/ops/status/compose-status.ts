@@ -4,6 +4,7 @@ import { rmSync } from "node:fs";
 import { explainTooOld } from "#lib/base/old-releases.ts";
 import { version } from "#lib/base/version.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
+import { quotaWarnings } from "#datastore/replica/quota/limits.ts";
 import { memberWarnings } from "#datastore/replica/roles/member-warnings.ts";
 import { slowDiskWarnings } from "#ops/diagnostics/slow-disk.ts";
 import type { Component } from "#lib/async/lifecycle.ts";
@@ -21,6 +22,7 @@ export function composeStatus(name: string, replica: ReplicaStatus, kubelet?: Ku
     version,
     reason: reason ?? "",
     ...(replica.corruption !== undefined && { corruption: replica.corruption }),
+    ...(replica.quota !== undefined && { datastoreQuota: replica.quota }),
     highAvailability: {
       enabled: replica.highlyAvailable,
       leader: replica.members.find((each) => each.isLeader)?.name ?? "",
@@ -55,7 +57,11 @@ export function composeStatus(name: string, replica: ReplicaStatus, kubelet?: Ku
 /** Each warning has the form "cause; next step". */
 export function replicaWarnings(replica: ReplicaStatus): string[] {
   const { corruption, members } = replica;
-  const warnings = [...memberWarnings(members), ...slowDiskWarnings(members)];
+  const warnings = [
+    ...quotaWarnings(replica.quota),
+    ...memberWarnings(members),
+    ...slowDiskWarnings(members),
+  ];
   // The upgraded members have a quorum and may have migrated their data, so they must not be told to go back.
   for (const name of replica.ready ? (replica.tooOld ?? []) : [])
     warnings.unshift(

@@ -59,6 +59,12 @@ export const backupStatusSchema = v.object({
   problems: strings,
 });
 
+const quotaLimit = v.object({
+  usedBytes: v.number(),
+  maxBytes: v.number(),
+  member: v.string(),
+  resource: v.string(),
+});
 const thinned = v.object({ until: v.string(), object: v.string() });
 
 export const nodeStatusSchema = v.object({
@@ -69,6 +75,10 @@ export const nodeStatusSchema = v.object({
   reason: v.string(),
   /** Names the damage while this node's copy of the datastore is corrupt. */
   corruption: v.exactOptional(v.string()),
+  /** See `QuotaStatus`. */
+  datastoreQuota: v.exactOptional(
+    v.object({ data: quotaLimit, memory: v.exactOptional(quotaLimit), lacksSpace: v.boolean() }),
+  ),
   highAvailability: v.object({
     enabled: v.boolean(),
     leader: v.string(),

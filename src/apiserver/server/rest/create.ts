@@ -34,6 +34,7 @@ import {
   addKindWarnings,
   roundTripped,
 } from "./write.ts";
+import { obeysQuota } from "./datastore-quota.ts";
 import { copyOf } from "#kube/kinds/equality.ts";
 
 const maxAttempts = 8;
@@ -150,7 +151,14 @@ async function storeCandidate(
     const normalized = normalForm(resource, candidate);
     const stored = await storedObject(resource, normalized);
     try {
-      const control = { dryRun, fenceTerm, authorRecorder: request.authorRecorder, companions, writer };
+      const control = {
+        dryRun,
+        fenceTerm,
+        authorRecorder: request.authorRecorder,
+        companions,
+        writer,
+        obeysQuota: obeysQuota(request, { verb: "create", name: location.name, fenceTerm }),
+      };
       return await retryWithoutManagedFields(!track, (dropsManagedFields) => {
         if (dropsManagedFields) delete stored.metadata.managedFields;
         return core.store.create(location, stored, control);

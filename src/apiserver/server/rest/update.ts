@@ -37,6 +37,7 @@ import {
   addKindWarnings,
 } from "./write.ts";
 import { storeNew } from "./create.ts";
+import { obeysQuota } from "./datastore-quota.ts";
 
 /** Limits the retries of a request that races with creations and deletions of its object. */
 const maxRaceAttempts = 32;
@@ -151,6 +152,7 @@ async function updateStored(
     dryRun: options.dryRun,
     fenceTerm: options.fenceTerm,
     authorRecorder: request.authorRecorder,
+    obeysQuota: obeysQuota(request, { verb: "update", name: info.name, fenceTerm: options.fenceTerm }),
   };
   const warningsBefore = request.warnings.length;
   const write = (dropsManagedFields: boolean) =>

@@ -75,6 +75,16 @@ function diskFamilies(meter: ReplicaMeter, { status }: ReplicaSample): MetricFam
       meter.commitSeconds.samples(),
     ),
     gauge("etcd_mvcc_db_total_size_in_bytes", "Size of the store in bytes.", status.databaseBytes),
+    gauge(
+      "etcd_mvcc_db_total_size_in_use_in_bytes",
+      "Size of the data without its history, in bytes.",
+      status.quota?.data.usedBytes ?? 0,
+    ),
+    gauge(
+      "etcd_server_quota_backend_bytes",
+      "Size of the data at which writes that add data are refused.",
+      status.quota?.data.maxBytes ?? 0,
+    ),
   ];
 }
 

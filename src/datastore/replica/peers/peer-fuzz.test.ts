@@ -85,6 +85,7 @@ const partsToServer: Record<(typeof toServer)[number], (out: ByteWriter) => void
   acknowledged: () => undefined,
   understandsSame: () => undefined,
   understandsPieces: () => undefined,
+  obeysQuota: () => undefined,
 };
 const partsToClient: Record<(typeof toClient)[number], (out: ByteWriter) => void> = {
   result: (out) => void out.integer(1).bytes(none),

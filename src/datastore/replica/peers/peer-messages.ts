@@ -97,6 +97,8 @@ const reportedMember = v.object({
   stateMismatch: v.optional(v.picklist(["outvoted", "undecided"])),
 });
 
+const capacity = v.object({ diskBytes: count, freeBytes: count, memoryBytes: count });
+
 /** The report that the leader periodically sends to all members. */
 const reportSchema = v.object({
   term: count,
@@ -108,6 +110,13 @@ const reportSchema = v.object({
   failuresToQuorumLoss: integer,
   /** The cluster's format. */
   format: count,
+  /** The members' capacities as far as they are known, and the leader's usage. The previous release sends none. */
+  quota: v.exactOptional(
+    v.object({
+      capacities: v.array(v.object({ id: memberId, capacity })),
+      usage: v.object({ dataBytes: integer, memoryBytes: integer }),
+    }),
+  ),
 });
 export type LeaderReport = v.InferOutput<typeof reportSchema>;
 
@@ -123,6 +132,7 @@ const memberHealthSchema = v.object({
   state: v.optional(v.object({ index: count, checksum: count })),
   /** Whether the sender has found corruption in its copy. */
   isCorrupt: optionalFlag,
+  capacity: v.optional(capacity),
 });
 export type MemberHealth = Omit<v.InferOutput<typeof memberHealthSchema>, "trouble"> & {
   writeProblem: string | undefined;

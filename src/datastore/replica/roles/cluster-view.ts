@@ -10,6 +10,7 @@ import { LivenessTracker, offlineMs } from "./liveness-tracker.ts";
 import type { ClusterState } from "../cluster-state.ts";
 import { findDivergedSide } from "../damage/divergence.ts";
 import { formatMemberId, parseMemberId } from "../member-id.ts";
+import { Quota } from "../quota/quota.ts";
 import type { Replica } from "../replica.ts";
 import type { KnownMembers, ReplicaMemberStatus, ReplicaRole, ReplicaStatus, RoleTargets } from "../types.ts";
 import type { LeaderReport } from "../peers/peer-messages.ts";
@@ -22,6 +23,7 @@ const overdueMs = 1500;
 export class ClusterView {
   readonly liveness = new LivenessTracker();
   readonly replication: ReplicationMonitor;
+  readonly quota: Quota;
   /** When each member's offer to hold the virtual IP expires. Only the leader knows the offers of other members. */
   readonly virtualIpOfferExpiryMs = new Map<NodeId, number>();
   readonly #replica: Replica;
@@ -33,6 +35,7 @@ export class ClusterView {
   constructor(replica: Replica, seeds: ClusterState, targets: RoleTargets) {
     this.#replica = replica;
     this.replication = new ReplicationMonitor(replica);
+    this.quota = new Quota(replica);
     this.#seeds = seeds;
     this.#targets = targets;
   }
@@ -88,6 +91,7 @@ export class ClusterView {
   /** Stores the latest report from the leader. */
   setReport(report: LeaderReport): void {
     this.#lastReport = { report, receivedMs: this.#replica.ports.clock.monotonicMs() };
+    this.quota.onReport(report);
   }
 
   status(): ReplicaStatus {
@@ -110,6 +114,7 @@ export class ClusterView {
       committedIndex: Math.max(commitIndex, report?.committedIndex ?? 0),
       databaseBytes: store.databaseBytes,
       logBytes: log.diskBytes,
+      quota: this.quota.status(this.replicates),
       failuresToQuorumLoss: failures,
       highlyAvailable: failures >= 1,
       members: cluster.members.map((member) => {
@@ -207,6 +212,7 @@ export class ClusterView {
       cluster,
       failuresToQuorumLoss: isAlone ? 0 : failuresToQuorumLoss(evidence),
       format: this.#replica.format,
+      ...this.quota.reportFields,
     };
   }
 

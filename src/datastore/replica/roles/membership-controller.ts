@@ -78,6 +78,7 @@ export class MembershipController {
 
   onTick(): void {
     const now = this.#replica.ports.clock.monotonicMs();
+    this.#view.quota.tick();
     this.#trackLeadership(now);
     if (this.#leaderTerm === 0) return;
     this.#trackLiveness(now);
@@ -87,7 +88,7 @@ export class MembershipController {
     if (now - this.#reportedMs < reportIntervalMs) return;
     this.#reportedMs = now;
     this.#sendReport();
-    this.#compactor.tick();
+    this.#compactor.tick(this.#view.quota.historyBudgetBytes);
     this.#yieldLeadershipIfOutnumbered(now);
   }
 
@@ -96,8 +97,11 @@ export class MembershipController {
     const { virtualIpOfferExpiryMs: offerExpiryMs } = this.#view;
     if (frame.type === "alive" && frame.text !== "")
       offerExpiryMs.set(from, now + Math.min(Number(frame.text), offlineMs));
-    if (frame.type === "alive" && frame.health !== undefined)
-      this.#view.replication.setHealth(from, readHealth(frame.health));
+    if (frame.type === "alive" && frame.health !== undefined) {
+      const health = readHealth(frame.health);
+      this.#view.replication.setHealth(from, health);
+      if (health.capacity !== undefined) this.#view.quota.setCapacity(formatMemberId(from), health.capacity);
+    }
     if (frame.type !== "report") return;
     const report = readReport(frame.text);
     // A report replaces the peer list, so accept it only from the leader that it names.
@@ -303,6 +307,7 @@ export class MembershipController {
       writeProblem,
       timeMs,
       state,
+      capacity: this.#view.quota.ownCapacity,
       ...(this.#options.isCorrupt() && { isCorrupt: true }),
     };
   }
@@ -427,7 +432,9 @@ export class MembershipController {
   }
 
   #sendReport(): void {
-    const text = JSON.stringify(this.#view.ownReport());
+    const report = this.#view.ownReport();
+    this.#view.quota.onReport(report);
+    const text = JSON.stringify(report);
     for (const member of this.#view.cluster().members) {
       const id = parseMemberId(member.id);
       if (id !== this.#replica.id) this.#replica.send(id, "raft", { type: "report", text });

@@ -9,6 +9,7 @@ function retainedAfter(seconds: number, wallClockMs: (second: number) => number)
   const store = {
     revision: 0,
     compactRevision: 0,
+    historyBytes: 0,
     revisionTimes: () => samples.filter(({ revision }) => revision >= store.compactRevision),
   };
   while (store.revision < seconds) {
@@ -18,7 +19,7 @@ function retainedAfter(seconds: number, wallClockMs: (second: number) => number)
     const leader = new PeriodicCompactor({ store, ports, compact } as never, 300_000);
     for (; uptimeMs < 20_000; uptimeMs += 1000) {
       samples.push({ revision: ++store.revision, timeMs: wallClockMs(store.revision) });
-      leader.tick();
+      leader.tick(Infinity);
     }
   }
   return store.revision - store.compactRevision;

@@ -104,6 +104,7 @@ export class BackendClient implements Backend {
       (out) => writeTransaction(out, transaction),
       readTransactionResult,
       putBytesOf(transaction),
+      transaction.obeysQuota,
     );
   }
 
@@ -207,12 +208,14 @@ export class BackendClient implements Backend {
     write: (out: ByteWriter) => void,
     read: (reader: ByteReader) => T,
     putBytes = 0,
+    obeysQuota = false,
   ): Promise<T> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
     if (this.#calls.size >= maxCalls || this.#pendingPutBytes + putBytes > maxPendingPutBytes)
       return Promise.reject(overloadError());
     this.#pendingPutBytes += putBytes;
     const id = ++this.#lastId;
+    if (obeysQuota) this.#outbox.open().byte(toServer.indexOf("obeysQuota"));
     write(this.#outbox.open().byte(toServer.indexOf(method)).integer(id));
     return new Promise((resolve, reject) => {
       this.#calls.add(id, {

@@ -38,6 +38,8 @@ export class BackendServer {
   readonly #watches = new Map<number, ServedWatch>();
   #stopLeadership: (() => void) | undefined;
   #received = 0;
+  /** Set for one part after "obeysQuota". */
+  #obeysQuota = false;
   #closed = false;
   #understandsPieces = false;
   /** The reads whose results did not fit in the window, oldest first. */
@@ -93,6 +95,8 @@ export class BackendServer {
   #handlePart(reader: ByteReader): void {
     const type = toServer[reader.byte()];
     const backend = this.#backend;
+    const obeysQuota = this.#obeysQuota;
+    this.#obeysQuota = type === "obeysQuota";
     switch (type) {
       case "range": {
         const id = reader.integer();
@@ -102,6 +106,7 @@ export class BackendServer {
       case "transact": {
         const id = reader.integer();
         const transaction = readTransaction(reader);
+        if (obeysQuota) transaction.obeysQuota = true;
         void this.#respond(id, backend.transact(transaction), writeTransactionResult);
         return;
       }
@@ -148,6 +153,7 @@ export class BackendServer {
         return;
       case "acknowledges":
       case "understandsSame":
+      case "obeysQuota":
         return;
       case "understandsPieces":
         this.#understandsPieces = true;

@@ -25,6 +25,7 @@ export interface SessionLink {
  * - "acknowledges" and "understandsSame": a server of capability 5 needs them to use flow control and "same", which
  *   repeats the last "events" for another watch.
  * - "understandsPieces": the server may send the start of a large body as "piece" parts, so that it fits in frames.
+ * - "obeysQuota": sets that field of the next "transact". It is not part of a transaction in the Raft log.
  */
 export const toServer = [
   "range",
@@ -41,6 +42,7 @@ export const toServer = [
   "acknowledged",
   "understandsSame",
   "understandsPieces",
+  "obeysQuota",
 ] as const;
 export const toClient = ["result", "error", "events", "end", "leadership", "pong", "same", "piece"] as const;
 

@@ -78,9 +78,8 @@ export class NodeBackend implements Backend {
   }
 
   transact(transaction: Transaction): Promise<TransactionResult> {
-    return this.#replicates()
-      ? this.#replica.transact(transaction)
-      : this.#remote((remote) => remote.transact(transaction));
+    if (!this.#replicates()) return this.#remote((remote) => remote.transact(transaction));
+    return (transaction.obeysQuota ? this.#view.quota : this.#replica).transact(transaction);
   }
 
   readRevision(): Promise<number> {
