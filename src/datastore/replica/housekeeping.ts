@@ -127,7 +127,7 @@ export class Housekeeping {
       this.#matches.set(id, { match, sinceTick });
       const isAdvancing = this.#ticks - sinceTick < stalledTicks;
       const isActive =
-        progress === "streaming" ? isResponsive && (!isLong || isAdvancing) : sender.isServing(id);
+        progress === "streaming" ? isResponsive && (!isLong || isAdvancing) : sender.isServing(id, match);
       if (isActive) last = Math.min(last, match);
     }
     return last;

@@ -111,9 +111,11 @@ export class SnapshotSender {
     this.#open.delete(token);
   }
 
-  /** Whether the member is fetching an open snapshot, or has just done so. */
-  isServing(receiver: NodeId): boolean {
-    return this.#open.values().some(({ receivers }) => receivers.has(receiver));
+  /** Whether the member has requested an open snapshot that reaches beyond its log. */
+  isServing(receiver: NodeId, matchIndex: number): boolean {
+    return this.#open
+      .values()
+      .some(({ receivers, snapshot }) => receivers.has(receiver) && snapshot.metadata.index > matchIndex);
   }
 
   /** Whether the receiver has stopped requesting chunks. The first call for a receiver only starts the timer. */
