@@ -5,7 +5,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
-import { setImmediate } from "node:timers/promises";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { writeApiServers } from "#cluster/state/api-servers.ts";
@@ -92,24 +91,16 @@ test("a running node reports its corruption, and logs the remedy once if it is t
 test("a failed start keeps a corrupt member running until it has a new copy, unless it is alone", async (t) => {
   const { node, logged } = setUp(t, ["n1"]);
   const error = new Error("failed to list");
-  const listeners: ((status: ReplicaStatus) => void)[] = [];
-  const failWith = (status: ReplicaStatus) =>
-    handleFailedStart(
-      node,
-      { status: async () => status, onStatus: (each) => (listeners.push(each), () => undefined) },
-      error,
-    );
-  assert.equal(await failWith(statusOf(["n1", "n2"])), error);
+  const failWith = (statuses: ReplicaStatus[]) =>
+    handleFailedStart(node, { status: async () => statuses.shift()! }, error);
+  assert.equal(await failWith([statusOf(["n1", "n2"])]), error);
   assert.match(
-    errorMessage(await failWith(statusOf(["n1"], "row 7"))),
+    errorMessage(await failWith([statusOf(["n1"], "row 7")])),
     /^failed to start with corrupt data: row 7; /,
   );
-  const waiting = failWith(statusOf(["n1", "n2"], "row 7"));
-  const report = await until(() => listeners[0], "the wait");
-  for (const corruption of [undefined, "row 7"]) report(statusOf(["n1", "n2"], corruption));
-  assert.equal(await Promise.race([waiting, setImmediate("waiting")]), "waiting");
-  report(statusOf(["n1", "n2"]));
-  assert.equal(await waiting, error);
+  const healing = ["row 7", "row 7", "row 7", undefined].map((each) => statusOf(["n1", "n2"], each));
+  assert.equal(await failWith(healing), error);
+  assert.deepEqual(healing, [], "it has waited for the last status");
   assert.deepEqual(logged, ["failed to start with corrupt data: row 7"]);
 });
 

@@ -2,7 +2,7 @@
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { isOnlyMember } from "#cluster/state/last-membership.ts";
 import type { ReplicaHandle, ReplicaStatus } from "#datastore/replica/types.ts";
-import { withTimeout } from "#lib/async/wait.ts";
+import { waitUntil, withTimeout } from "#lib/async/wait.ts";
 import { exitCodes, FatalError } from "#lib/base/errors.ts";
 import type { Logger } from "#lib/base/ports.ts";
 import { readOnlyProblem } from "./data-directory-checks.ts";
@@ -45,7 +45,7 @@ export async function explainFailedOpen(node: FailedNode, error: unknown): Promi
  */
 export async function handleFailedStart(
   node: FailedNode,
-  replica: Pick<ReplicaHandle, "status" | "onStatus">,
+  replica: Pick<ReplicaHandle, "status">,
   error: unknown,
 ): Promise<unknown> {
   const { corruption, members = [] } = (await replica.status().catch(() => undefined)) ?? {};
@@ -54,14 +54,8 @@ export async function handleFailedStart(
   if (members.every(({ name }) => name === node.identity.name))
     return explainFailedOpen(node, new FatalError("corrupt", message, { cause: error }));
   node.logger.error("waiting for a new copy of the datastore", { error: message });
-  const replaced = Promise.withResolvers<void>();
-  let isReported = false;
-  const unsubscribe = replica.onStatus((status) => {
-    // The first status may be older than the finding.
-    isReported ||= status.corruption !== undefined;
-    if (isReported && status.corruption === undefined) replaced.resolve();
-  });
-  await replaced.promise.finally(unsubscribe);
+  const isReplaced = async () => (await replica.status()).corruption === undefined;
+  await waitUntil(isReplaced, { timeoutMs: Infinity, intervalMs: { initialMs: 1, maxMs: 1000 } });
   return error;
 }
 
