@@ -4,7 +4,8 @@
  * `--runs N` repeats each benchmark, and then prints the medians of its tables.
  * The name `datastore` selects all datastore benchmarks. `reboot`, `addresses`, `agent`, `install`, `survival`, `churn`
  * and `busy` take 3, 4, 6, 10, 20, 25 and 30 minutes, and run only when named. So do `replication`, `operators`,
- * `snapshot`, `pod-start`, `api-writes`, `sizing`, `scale`, `helm`, `restart` and `soak`, which takes three hours.
+ * `snapshot`, `pod-start`, `api-writes`, `sizing`, `scale`, `helm`, `restart`, `data-size` and
+ * `soak`, which takes three hours.
  */
 import { spawnSync } from "node:child_process";
 import { existsSync, mkdtempDisposableSync, readFileSync, writeFileSync } from "node:fs";
@@ -84,6 +85,7 @@ const all = [
   "scale",
   "helm",
   "restart",
+  "data-size",
   "soak",
   "connections",
   "install",
@@ -118,6 +120,7 @@ const needsTestHost = [
   "scale",
   "helm",
   "restart",
+  "data-size",
   "soak",
   "install",
   "build-to-pod",
