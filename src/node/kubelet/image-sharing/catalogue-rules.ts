@@ -117,8 +117,10 @@ function withImage(
     const architectures = each.architectures.filter((one) => !image.architectures.includes(one));
     return architectures.length === 0 ? [] : [{ ...each, architectures }];
   });
+  // Nodes tell an update from a restored catalogue by this time, so a clock that is behind must not lower it.
+  const atMs = Math.max(image.atMs, ...images.flatMap((each) => (each.name === image.name ? each.atMs : [])));
   return {
-    images: [...rest, { ...image, approved }],
+    images: [...rest, { ...image, atMs, approved }],
     proposals: proposals.filter((each) => each.name !== image.name || !overlap(each, image)),
     removals: removals.filter(({ name }) => name !== image.name),
   };

@@ -115,6 +115,15 @@ describe("ImageReconciler", () => {
     assert.equal(await node.reconciler.outdatedReason(appName), undefined);
   });
 
+  test("pods keep the latest image if a restored catalogue lists one that is gone", async () => {
+    const [earlier, later] = [imageOf(["one"], { atMs: 1 }), imageOf(["two"], { atMs: 2 })];
+    for (const image of [earlier, later]) await node.syncWith(image);
+    node.peers = {};
+    assert.deepEqual(await node.syncWith(earlier), ["no node has the image"]);
+    assert.deepEqual(node.names.get(appName), later.root);
+    assert.equal(await node.reconciler.outdatedReason(appName), undefined);
+  });
+
   test("installs only the changed blobs, but all of them if the same image is imported again", async () => {
     for (const top of ["one", "two", "two"]) await node.syncWith(imageOf(["base", top]));
     assert.deepEqual(node.blobsRead, [5, 4, 5]);

@@ -85,6 +85,10 @@ export class ImageReconciler {
     const state = this.#states.get(image.id) ?? beingCopied;
     if (this.#installing === image.id) return beingCopied;
     if (current === undefined || current === image.root.digest || state === true) return undefined;
+    // A restore has brought back an earlier import, which no node may have any longer.
+    const isLater = (own: LocalImage["image"]) =>
+      own.name === name && own.root.digest === current && own.atMs > image.atMs;
+    if (localImages.all().some((each) => each.image.approved && isLater(each.image))) return undefined;
     return shouldInstall(image, "stored", current, localImages.all(), architecture) ? state : undefined;
   }
 
