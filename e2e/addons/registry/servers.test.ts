@@ -107,13 +107,30 @@ test("the daily garbage collection keeps untagged images for a week", { skip }, 
   const { images, ...a } = await site.node("a");
   await a.enable();
   const [untagged, abandoned] = [await images.image(), await images.blob()];
+  const [replaced, configured] = [await images.image("1"), await images.image()];
+  const versions = [
+    { name: "v1", served: true, storage: true, schema: { openAPIV3Schema: { type: "object" } } },
+  ];
+  await site.client.create(resources.customResourceDefinitions, {
+    metadata: { name: "tasks.a.example" },
+    spec: { group: "a.example", scope: "Cluster", names: { kind: "Task", plural: "tasks" }, versions },
+  });
+  const metadata = { name: "a", annotations: { image: `app@${configured.digest}` } };
+  const tasks = { group: "a.example", version: "v1", plural: "tasks" };
+  await waitFor("the CRD", () =>
+    site.client.create(tasks, { apiVersion: "a.example/v1", kind: "Task", metadata }),
+  );
   site.clock.leap(1);
   await waitFor("the first collection", async () => !(await images.has(abandoned)));
   await a.command("gc", "dryRun");
   assert.ok(await images.has(untagged));
-  site.clock.leap(7);
+  await a.command("untag", "image=team/app:1");
+  site.clock.leap(6.5);
   await waitFor("the second collection", async () => !(await images.has(untagged)));
   await a.command("gc", "dryRun");
+  assert.deepEqual([await images.has(replaced), await images.has(configured)], [true, true]);
+  await site.client.delete(tasks, undefined, "a");
+  await a.command("gc");
   assert.deepEqual(await json(await images.api.sendOrThrow("GET", "/v2/_catalog")), { repositories: [] });
 });
 
@@ -178,7 +195,7 @@ test("the standby replicates pushes and removals, but not the loss of a disk", {
   await waitFor("the changes", async () => (await b.images.has(image, "1")) && !(await b.images.has(old)));
 
   await a.stop();
-  await assert.rejects(c.command("move"), /on a is unreachable.*--force.* on b/);
+  await assert.rejects(c.command("move"), /on a is unreachable.*move." on b, which has all/);
   rmSync(a.dir, { recursive: true });
   await a.enable();
   const later = await a.images.image("2");
@@ -190,4 +207,52 @@ test("the standby replicates pushes and removals, but not the loss of a disk", {
   assert.equal((await b.command("move", "force")).primary, "b");
   const last = await b.images.image("3");
   await waitFor("a new standby", () => a.images.has(last, "3"));
+});
+
+test("a failover loses no acknowledged push, unless it is forced", { skip }, async (context) => {
+  const site = await startSite(context);
+  const [a, b] = [await site.node("a"), await site.node("b")];
+  await a.enable();
+  await b.enable();
+  await waitFor("the copy", () => a.report().includes("b has a copy"));
+  const first = await a.images.image("1");
+  await a.stop();
+  await b.command("move");
+  assert.ok(await b.images.has(first, "1"));
+
+  // A push waits for a standby that has stopped, and so does a client that only checks for the manifest.
+  await a.enable();
+  await waitFor("the copy", () => b.report().includes("a has a copy"));
+  await a.stop();
+  let acknowledged = 0;
+  const push = b.images.image("2").finally(() => acknowledged++);
+  await waitFor("the stored manifest", async () =>
+    (await b.images.api.find("GET", "/v2/team/app/manifests/2"))?.resume(),
+  );
+  const check = b.images.api.find("HEAD", "/v2/team/app/manifests/2").finally(() => acknowledged++);
+  await b.images.blob();
+  assert.equal(acknowledged, 0);
+  await a.enable();
+  assert.ok((await check)?.resume());
+  assert.ok(await a.images.has(await push, "2"));
+
+  // Without its node, pushes continue. The standby then neither takes over nor serves the previous image.
+  await a.stop();
+  await a.setReady(false);
+  await b.images.image("1");
+  await b.stop();
+  await a.setReady(true);
+  await a.enable();
+  await assert.rejects(a.command("move"), /no other node has all images.*--force/);
+  await assert.rejects(a.images.has(first, "1"), /lacks the latest pushes/);
+  assert.ok(await a.images.has(first));
+
+  await b.enable();
+  await waitFor("the copy", () => b.report().includes("a has a copy"));
+  await Promise.all([a.stop(), b.stop()]);
+  rmSync(a.dir, { recursive: true });
+  await a.enable();
+  await assert.rejects(a.command("move"), /no other node has all images/);
+  await a.command("move", "force");
+  assert.match(a.report(), /images may be missing/);
 });

@@ -91,6 +91,10 @@ export async function startSite(context: TestContext) {
         await registry.prepare();
         running.set(nodeName, await registry.start());
       },
+      async setReady(isReady: boolean) {
+        const patch = { status: { conditions: [{ type: "Ready", status: isReady ? "True" : "Unknown" }] } };
+        await client.patch(resources.nodes, undefined, nodeName, "merge", patch, { subresource: "status" });
+      },
       async stop() {
         await running.get(nodeName)?.close();
         running.delete(nodeName);

@@ -51,7 +51,10 @@ test("the registry serves only its declared callers and methods, however the pat
     // The Node of "other worker" has been deleted.
     accounts: { passwords: () => ({ push: "a", pull: "b" }), hasNode: (name) => name !== "other" },
     store: store as unknown as ImageStore,
+    isPrimary: () => true,
     requirePrimary() {},
+    requireCurrentTags() {},
+    async waitUntilSafe() {},
     runOperation: async () => (log.add("operation", "POST", current), {}),
   });
   t.after(close);

@@ -37,7 +37,10 @@ test("the proxy serves both generations during a key rotation, and then disconne
     onCertificatesChange: (install) => (installers.add(install), () => installers.delete(install)),
     accounts: { passwords: () => ({ push: "", pull: "" }), hasNode: () => false },
     store: {} as ImageStore,
+    isPrimary: () => true,
     requirePrimary() {},
+    requireCurrentTags() {},
+    async waitUntilSafe() {},
     runOperation: async (name) => (name === "version" ? new Promise(() => isPolling.resolve()) : name),
   });
   t.after(close);

@@ -25,8 +25,13 @@ export interface AuthProxyOptions extends Pick<
   address: string;
   accounts: Accounts;
   store: ImageStore;
+  isPrimary(): boolean;
   /** Throws unless this node accepts pushes. */
   requirePrimary(): void;
+  /** Throws if this node's tags may be outdated. */
+  requireCurrentTags(): void;
+  /** Resolves when the pushes so far may be acknowledged. */
+  waitUntilSafe(): Promise<void>;
   /** Handles an administrator's request for /trivet/NAME. */
   runOperation(name: string, query: URLSearchParams): Promise<unknown>;
 }
@@ -94,10 +99,14 @@ async function handle(
       200,
       await options.runOperation(pathname.slice(operationsPrefix.length), searchParams),
     );
+  if (/\/manifests\/[^/:]+$/.test(decodeURIComponent(pathname))) options.requireCurrentTags();
   if (route === "pull") return forward(store, request, response);
   await store.pushes.runShared(() => {
     if (method !== "HEAD") options.requirePrimary();
-    return forwardPush(store, request, response);
+    const isPrimary = options.isPrimary();
+    return forwardPush(store, request, response, async () =>
+      isPrimary ? options.waitUntilSafe() : undefined,
+    );
   });
 }
 

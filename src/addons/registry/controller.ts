@@ -8,9 +8,9 @@ import { errorMessage, toError } from "#lib/base/errors.ts";
 import { registryPort } from "#kube/contracts/registry.ts";
 import { Reconciler } from "#lib/async/reconciler.ts";
 import type { RegistryContext } from "./context.ts";
-import { forgetPrimary } from "./copy.ts";
+import { forgetPrimary, hasCopied } from "./copy.ts";
 import { RegistryClient } from "./registry-client.ts";
-import { nextPlacement, serving } from "./placement.ts";
+import { nextPlacement, serving, withStaleCopy } from "./placement.ts";
 import { downloadRegistryBinary, findRegistryBinary } from "./binary.ts";
 import { RegistryRecords } from "./records.ts";
 import { startServer } from "./server.ts";
@@ -83,9 +83,11 @@ export class RegistryController {
 
   async #reconcile(): Promise<void> {
     const { records } = this;
-    await records.updatePlacement((current) =>
-      nextPlacement(current, records.nodes(), this.#context.nodeName),
-    );
+    const { nodeName, dir } = this.#context;
+    await records.updatePlacement((current) => {
+      const hasLostCopy = current.currentCopy === nodeName && !hasCopied(dir);
+      return nextPlacement(hasLostCopy ? withStaleCopy(current) : current, records.nodes(), nodeName);
+    });
     let failure: string | undefined;
     try {
       await this.#runRole();
@@ -111,7 +113,7 @@ export class RegistryController {
     if (primary === nodeName) return forgetPrimary(dir);
     const onState = () => this.#reconciler.trigger();
     const connect = (signal: AbortSignal) => this.primary(signal);
-    this.#replication ??= { source, server, standby: new Standby(server.store, connect, onState) };
+    this.#replication ??= { source, server, standby: new Standby(nodeName, server.store, connect, onState) };
   }
 
   async #start(): Promise<RegistryServer> {

@@ -41,6 +41,11 @@ export function forgetPrimary(dir: string): Promise<void> {
   return rm(join(dir, lastInventoryFile), { force: true });
 }
 
+/** False on a standby that has just taken the role, or has lost its disk. */
+export function hasCopied(dir: string): boolean {
+  return existsSync(join(dir, lastInventoryFile));
+}
+
 async function addMissing(primary: RegistryClient, desired: Inventory, store: ImageStore): Promise<void> {
   const localInventory = await store.inventory();
   const manifests = new Set(desired.manifests.map(linkName));

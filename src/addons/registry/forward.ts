@@ -22,10 +22,12 @@ export async function forward(
   await pipeResponse(await sendUpstream(store, request), response);
 }
 
+/** The response about a manifest waits for `waitUntilSafe`. That includes HEAD, after which a client may skip the push. */
 export async function forwardPush(
   store: ImageStore,
   request: IncomingMessage,
   response: ServerResponse,
+  waitUntilSafe: () => Promise<void>,
 ): Promise<void> {
   const { pushes } = store;
   const { method = "", url = "" } = request;
@@ -50,6 +52,11 @@ export async function forwardPush(
       for (const part of (await store.references({ repository, digest }))?.parts ?? []) pushes.unpin(part);
       if (isByTag) pushes.unpin(digest);
     }
+    if (repository !== undefined)
+      await waitUntilSafe().catch((error: unknown) => {
+        upstreamResponse.destroy();
+        throw error;
+      });
   }
   await pipeResponse(upstreamResponse, response);
 }

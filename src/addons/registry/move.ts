@@ -5,28 +5,29 @@
  */
 import * as v from "valibot";
 import type { RegistryController } from "./controller.ts";
-import { promote } from "./placement.ts";
+import { hasCurrentCopy, promote } from "./placement.ts";
 
 const maxAttempts = 10;
 
-/**
- * With `isForced`, this node takes over even from an unreachable primary, without the images that were not replicated.
- */
+/** From an unreachable primary, only a current standby takes over, unless `isForced` accepts the loss of pushes. */
 export async function moveToThisNode(
   controller: RegistryController,
   self: string,
   isForced: boolean,
 ): Promise<void> {
   const { records } = controller;
-  const { primary, standby = "a control-plane node" } = records.placement();
-  if (primary === self) return;
+  if (records.placement().primary === self) return;
   if (await isPrimaryReachable(controller)) await switchOver(controller, self);
-  else if (isForced)
-    await records.updatePlacement((current) => (current.primary === self ? current : promote(current, self)));
   else
-    throw new Error(
-      `the registry on ${primary} is unreachable: to continue without the images that were not replicated, run "trivet registry move --force" on ${standby}`,
-    );
+    await records.updatePlacement((current) => {
+      const { primary, standby = "a control-plane node" } = current;
+      if (primary === self) return current;
+      if (isForced || (standby === self && hasCurrentCopy(current))) return promote(current, self);
+      const advice = hasCurrentCopy(current)
+        ? `run "trivet registry move" on ${standby}, which has all images`
+        : `no other node has all images; to continue without the missing ones, run "trivet registry move --force" on ${standby}`;
+      throw new Error(`the registry on ${primary} is unreachable: ${advice}`);
+    });
   await reconcileOrThrow(controller);
 }
 

@@ -3,17 +3,18 @@ import { test } from "node:test";
 import { addressesAnnotation } from "#kube/contracts/registry.ts";
 import {
   copied,
-  copying,
   disconnected,
   describePlacement,
+  hasCurrentCopy,
   nextPlacement,
   serving,
   servingAddresses,
+  withStaleCopy,
 } from "./placement.ts";
 import type { Nodes } from "./placement.ts";
 import { addressesIn } from "./service.ts";
 
-const both = { primary: "a", primaryState: serving, standby: "b", standbyState: copied };
+const both = { primary: "a", primaryState: serving, standby: "b", standbyState: copied, currentCopy: "b" };
 
 function nodes(names: string, down = ""): Nodes {
   return new Map(names.split(" ").map((name) => [name, { address: name, isReady: name !== down }]));
@@ -22,11 +23,8 @@ function nodes(names: string, down = ""): Nodes {
 test("a node takes a vacant role, but not the role of a node that is down", () => {
   assert.deepEqual(nextPlacement({}, nodes("a b"), "a"), { primary: "a" });
   assert.deepEqual(nextPlacement({ primary: "a" }, nodes("a b"), "b"), { primary: "a", standby: "b" });
-  assert.deepEqual(nextPlacement(both, nodes("a c"), "c"), {
-    primary: "a",
-    primaryState: serving,
-    standby: "c",
-  });
+  const replaced = nextPlacement(both, nodes("a c"), "c");
+  assert.deepEqual([replaced.primary, replaced.standby, hasCurrentCopy(replaced)], ["a", "c", false]);
   assert.deepEqual(nextPlacement(both, nodes("a b", "a"), "b"), both);
   assert.deepEqual(nextPlacement(both, nodes("c"), "b"), both);
 });
@@ -36,7 +34,7 @@ test("the standby replaces a removed primary, and possible data loss is recorded
   assert.deepEqual(nextPlacement({ ...both, standbyState: disconnected }, nodes("b c"), "b"), {
     primary: "b",
   });
-  assert.deepEqual(nextPlacement({ ...both, standbyState: copying }, nodes("b"), "b"), {
+  assert.deepEqual(nextPlacement(withStaleCopy(both, "1"), nodes("b"), "b"), {
     primary: "b",
     lost: "a",
   });
@@ -53,8 +51,8 @@ test("pulls go to the standby first while the primary is down or failing", () =>
 });
 
 test("the status reports a copy only if a complete copy is available", () => {
-  const full = { ...both, standbyState: "disk full" };
-  assert.match(describePlacement(both, nodes("a b", "a")).error!, /b serves pulls.*move --force" on b/);
+  const full = { ...withStaleCopy(both, "1"), standbyState: "disk full" };
+  assert.match(describePlacement(both, nodes("a b", "a")).error!, /b serves pulls.*move" on b/);
   assert.match(
     describePlacement(full, nodes("a b", "a")).error!,
     /no other node has all images.* until a is back/,

@@ -14,17 +14,28 @@ export interface Placement {
   standby?: string;
   /** `copying`, `copied`, `disconnected`, or an error message. */
   standbyState?: string;
+  /** The standby, if it has every acknowledged push. Only the primary sets it. */
+  currentCopy?: string;
+  /** The store's version at the last push that was acknowledged without the standby, until that has caught up. */
+  unreplicatedPush?: string;
   /** A former primary that was replaced by a node without a complete copy. */
   lost?: string;
 }
 
-export const placementRules = rulesOfKeys(["primary", "primaryState", "standby", "standbyState", "lost"]);
+export const placementRules = rulesOfKeys([
+  "primary",
+  "primaryState",
+  "standby",
+  "standbyState",
+  "currentCopy",
+  "unreplicatedPush",
+  "lost",
+]);
 
 export const serving = "serving";
 export const copying = "copying";
 export const copied = "copied";
 export const disconnected = "copied until it lost contact";
-const completeStates = new Set<string | undefined>([copied, disconnected]);
 
 export type Nodes = ReadonlyMap<string, { address: string; isReady: boolean }>;
 
@@ -45,9 +56,33 @@ export function nextPlacement(placement: Placement, nodes: Nodes, self: string):
 /**
  * Makes `self` the primary with the images that it has. The standby role becomes vacant, so a running node can take it.
  */
-export function promote({ primary, standby, standbyState }: Placement, self: string): Placement {
-  const hasAllImages = primary === undefined || (standby === self && completeStates.has(standbyState));
+export function promote(placement: Placement, self: string): Placement {
+  const { primary, standby } = placement;
+  const hasAllImages = primary === undefined || (standby === self && hasCurrentCopy(placement));
   return { primary: self, ...(hasAllImages ? {} : { lost: primary }) };
+}
+
+export function hasCurrentCopy({ standby, currentCopy }: Placement): boolean {
+  return standby !== undefined && currentCopy === standby;
+}
+
+/** Whether a push should wait for the standby. */
+export function isReplicating(placement: Placement, nodes: Nodes): boolean {
+  const { standby = "", standbyState = copying } = placement;
+  return (
+    hasCurrentCopy(placement) &&
+    nodes.get(standby)?.isReady === true &&
+    [copying, copied].includes(standbyState)
+  );
+}
+
+export function withCurrentCopy({ unreplicatedPush: _push, ...rest }: Placement): Placement {
+  return { ...rest, currentCopy: rest.standby ?? "" };
+}
+
+/** `version` makes each call a write. Without it, the copy is incomplete, but none of its tags is outdated. */
+export function withStaleCopy({ currentCopy: _copy, ...rest }: Placement, version?: string): Placement {
+  return { ...rest, ...(version !== undefined && { unreplicatedPush: version }) };
 }
 
 /** Returns the server addresses in the order in which nodes try them. */
@@ -61,14 +96,14 @@ export function describePlacement(
   placement: Placement,
   nodes: Nodes,
 ): { error: string | undefined; notes: string[] } {
-  const { primary = "", primaryState = "starting", standby = "", standbyState, lost } = placement;
+  const { primary = "", primaryState = "starting", standby = "", lost } = placement;
   const node = nodes.get(primary);
   if (node === undefined)
     return { error: `waiting for ${standby || "a node"} to become the primary`, notes: [] };
   if (!node.isReady) {
-    const hasCopy = nodes.get(standby)?.isReady === true && completeStates.has(standbyState);
+    const hasCopy = nodes.get(standby)?.isReady === true && hasCurrentCopy(placement);
     const impact = hasCopy
-      ? `${standby} serves pulls, and pushes fail until ${primary} is back or you run "trivet registry move --force" on ${standby}`
+      ? `${standby} serves pulls, and pushes fail until ${primary} is back or you run "trivet registry move" on ${standby}`
       : `no other node has all images, so pushes and pulls fail until ${primary} is back`;
     return { error: `${primary} is not Ready: ${impact}`, notes: [] };
   }
@@ -84,15 +119,14 @@ export function describePlacement(
   };
 }
 
-function describeRedundancy(
-  { primary, standby = "", standbyState = copying }: Placement,
-  nodes: Nodes,
-): string {
+function describeRedundancy(placement: Placement, nodes: Nodes): string {
+  const { primary, standby = "", standbyState = copying } = placement;
   const risk = `pulls fail while ${primary} is down, and losing that node loses the images`;
   const node = nodes.get(standby);
   if (node === undefined) return `no copy without a second control-plane node: ${risk}`;
   if (!node.isReady) return `the copy is on ${standby}, which is not Ready: ${risk}`;
-  if (standbyState === copying) return `${standby} is copying the images`;
+  if (standbyState === copying || (standbyState === copied && !hasCurrentCopy(placement)))
+    return `${standby} is copying the images`;
   if (standbyState === disconnected)
     return `${standby} cannot reach ${primary}: new pushes are not replicated`;
   if (standbyState !== copied) return `no complete copy on ${standby} (${standbyState}): ${risk}`;

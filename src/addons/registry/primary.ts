@@ -6,6 +6,9 @@ import { StatusError } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { registryPort } from "#kube/contracts/registry.ts";
 import type { CollectedGarbage } from "#kube/contracts/registry.ts";
+import { customResourceDefinitions } from "#kube/kinds/resources.ts";
+import { listAllPages } from "#addons/manager/custom/dynamic-client.ts";
+import type { Acknowledgements } from "./acknowledgement.ts";
 import type { RegistryContext } from "./context.ts";
 import { tagName } from "./layout.ts";
 import { copied, serving } from "./placement.ts";
@@ -15,11 +18,12 @@ import type { ImageStore } from "./store.ts";
 export interface Primary extends RegistryContext {
   records: RegistryRecords;
   store: ImageStore;
+  acknowledgements: Acknowledgements;
 }
 
 const longPollMs = 60_000;
 const workloads = {
-  "": ["pods", "podtemplates", "replicationcontrollers"],
+  "": ["configmaps", "pods", "podtemplates", "replicationcontrollers"],
   apps: ["deployments", "replicasets", "statefulsets", "daemonsets", "controllerrevisions"],
   batch: ["jobs", "cronjobs"],
 };
@@ -29,6 +33,7 @@ export async function runOperation(primary: Primary, name: string, query: URLSea
   requirePrimary(primary);
   switch (name) {
     case "version":
+      await primary.acknowledgements.recordCopy(query.get("standby") ?? "", query.get("known") ?? "");
       return store.versionAfter(query.get("known") ?? "", longPollMs);
     case "inventory":
       return store.inventory();
@@ -43,7 +48,7 @@ export async function runOperation(primary: Primary, name: string, query: URLSea
   }
 }
 
-export function requirePrimary({ records, nodeName }: Primary): void {
+export function requirePrimary({ records, nodeName }: Pick<Primary, "records" | "nodeName">): void {
   const { primary = "" } = records.placement();
   if (primary === nodeName) return;
   const address = records.nodes().get(primary)?.address ?? primary;
@@ -53,13 +58,24 @@ export function requirePrimary({ records, nodeName }: Primary): void {
   );
 }
 
-/** Keeps untagged images that were pushed after `keptAfterMs`. Deletes nothing if the workloads cannot be listed. */
+/** A standby that has missed a push would resolve its tag to the previous image. */
+export function requireCurrentTags({ records, nodeName }: Primary): void {
+  const { primary, unreplicatedPush } = records.placement();
+  if (primary !== nodeName && unreplicatedPush !== undefined)
+    throw new StatusError(
+      "ServiceUnavailable",
+      `${nodeName} lacks the latest pushes to ${primary}: see 'trivet status'`,
+    );
+}
+
+/** Keeps untagged images that were pushed, tagged or used after `keptAfterMs`. Deletes nothing if the workloads cannot be listed. */
 export async function collectGarbage(
-  { client, store }: Pick<Primary, "client" | "store">,
+  { client, store, clock }: Primary,
   keptAfterMs: number,
   isDryRun = false,
 ): Promise<CollectedGarbage> {
   const used = await usedDigests(client);
+  if (!isDryRun) await store.renew((digest) => used.has(digest), clock.nowMs());
   return store.collect(({ digest, pushedMs }) => used.has(digest) || pushedMs > keptAfterMs, isDryRun);
 }
 
@@ -78,20 +94,23 @@ function handOver(primary: Primary, to: string, version: string): Promise<boolea
 
 /**
  * Returns the image digests that the cluster runs, or would run after a scale-up or a rollback. Whole objects are searched, because
- * operators receive their images in arguments and environment variables.
+ * operators receive their images in arguments, environment variables, ConfigMaps and custom resources.
  */
 async function usedDigests(client: Primary["client"]): Promise<Set<string>> {
   const digests = new Set<string>();
-  for (const [group, plurals] of Object.entries(workloads))
-    for (const plural of plurals) {
-      let next = "";
-      do {
-        const options = { limit: 200, ...(next === "" ? {} : { continue: next }) };
-        const page = await client.list({ group, version: "v1", plural }, options);
-        for (const [digest] of JSON.stringify(page.items).matchAll(/(?<=@)sha\d+:[0-9a-f]{64,}/g))
-          digests.add(digest);
-        next = page.continue ?? "";
-      } while (next !== "");
-    }
+  const resources = Object.entries(workloads).flatMap(([group, plurals]) =>
+    plurals.map((plural) => ({ group, version: "v1", plural })),
+  );
+  for await (const { spec, status } of listAllPages(client, customResourceDefinitions)) {
+    // The storage version needs no conversion webhook.
+    const served = spec.versions.filter((each) => each.served);
+    const version = (served.find((each) => each.storage) ?? served[0])?.name;
+    const plural = status?.acceptedNames?.plural;
+    if (version && plural) resources.push({ group: spec.group, version, plural });
+  }
+  for (const resource of resources)
+    for await (const object of listAllPages(client, resource))
+      for (const [digest] of JSON.stringify(object).matchAll(/(?<=@)sha\d+:[0-9a-f]{64,}/g))
+        digests.add(digest);
   return digests;
 }

@@ -3,11 +3,12 @@
  * collection. It runs on the primary node, which accepts pushes, and on the standby, which holds a read-only copy.
  */
 import type { Clock, Timer } from "#lib/base/ports.ts";
+import { Acknowledgements } from "./acknowledgement.ts";
 import type { RegistryContext } from "./context.ts";
 import { startDistribution } from "./distribution.ts";
 import { RegistryClient } from "./registry-client.ts";
 import { startAuthProxy } from "./auth-proxy.ts";
-import { collectGarbage, runOperation, requirePrimary } from "./primary.ts";
+import { collectGarbage, runOperation, requireCurrentTags, requirePrimary } from "./primary.ts";
 import type { Primary } from "./primary.ts";
 import { binaryName } from "./binary.ts";
 import type { RegistryRecords } from "./records.ts";
@@ -37,12 +38,17 @@ export async function startServer(
   const { dir, clock, logger } = context;
   const distribution = await startDistribution(dir, binary, logger);
   const store = new ImageStore(dir, distribution.socket, clock);
-  const primary = { ...context, records, store };
+  const checkRole = (): void => requirePrimary({ ...context, records });
+  const acknowledgements = new Acknowledgements(records, store, checkRole);
+  const primary = { ...context, records, store, acknowledgements };
   const closeProxy = await startAuthProxy({
     ...context,
     accounts: records,
     store,
-    requirePrimary: () => requirePrimary(primary),
+    isPrimary: () => records.placement().primary === context.nodeName,
+    requirePrimary: checkRole,
+    requireCurrentTags: () => requireCurrentTags(primary),
+    waitUntilSafe: () => acknowledgements.waitUntilSafe(),
     runOperation: (name, query) => runOperation(primary, name, query),
   }).catch(async (error: unknown) => {
     await distribution.stop();

@@ -15,6 +15,7 @@ import { inventorySchema } from "./store.ts";
 const backoff = { initialMs: 250, maxMs: 15_000 };
 
 export class Standby {
+  readonly #nodeName: string;
   readonly #store: ImageStore;
   readonly #primary: () => RegistryClient;
   readonly #onState: () => void;
@@ -24,7 +25,13 @@ export class Standby {
   #state: string | undefined;
   #isDisconnected = false;
 
-  constructor(store: ImageStore, primary: (signal: AbortSignal) => RegistryClient, onState: () => void) {
+  constructor(
+    nodeName: string,
+    store: ImageStore,
+    primary: (signal: AbortSignal) => RegistryClient,
+    onState: () => void,
+  ) {
+    this.#nodeName = nodeName;
     this.#store = store;
     this.#primary = () => primary(this.#stop.signal);
     this.#onState = onState;
@@ -57,7 +64,11 @@ export class Standby {
     let retries = 0;
     while (!signal.aborted) {
       try {
-        if ((await this.#primary().operation("version", v.string(), { known })) !== known)
+        // The poll also tells the primary which pushes it may acknowledge.
+        if (
+          (await this.#primary().operation("version", v.string(), { known, standby: this.#nodeName })) !==
+          known
+        )
           known = await this.catchUp();
         retries = 0;
       } catch {

@@ -13,7 +13,7 @@ import { runAsStoreOwner } from "./distribution.ts";
 import { RegistryClient } from "./registry-client.ts";
 import { findGarbage, referencesIn } from "./garbage.ts";
 import type { RetentionPolicy, References } from "./garbage.ts";
-import { parseListing, storeName } from "./layout.ts";
+import { linkName, parseListing, storeName } from "./layout.ts";
 import type { StoreContents, Link } from "./layout.ts";
 import { binaryName } from "./binary.ts";
 import { PushLock } from "./push-lock.ts";
@@ -28,14 +28,15 @@ export const inventorySchema = v.object({
 });
 export type Inventory = v.InferOutput<typeof inventorySchema>;
 
-const removeBatchSize = 200;
+const pathsPerCommand = 200;
 
 export class ImageStore {
   readonly dir: string;
   readonly api: RegistryClient;
   readonly pushes: PushLock;
   readonly #changes = new EventEmitter();
-  #version = randomUUID();
+  readonly #epoch = randomUUID();
+  #changeCount = 0;
 
   constructor(dir: string, socketPath: string, clock: Clock) {
     this.dir = dir;
@@ -45,24 +46,34 @@ export class ImageStore {
 
   /** An opaque value that changes whenever a tag or manifest changes. */
   get version(): string {
-    return this.#version;
+    return `${this.#epoch}.${this.#changeCount}`;
+  }
+
+  get changes(): number {
+    return this.#changeCount;
+  }
+
+  /** Returns the number of changes in a version, or undefined if the version is from before the server's start. */
+  changesIn(version: string): number | undefined {
+    const [epoch, count] = version.split(".");
+    return epoch === this.#epoch ? Number(count) : undefined;
   }
 
   markChanged(): void {
-    this.#version = randomUUID();
+    this.#changeCount++;
     this.#changes.emit("change");
   }
 
   /** Waits until the version differs from `known` or the timeout expires, and returns the current version. */
   async versionAfter(known: string, timeoutMs: number): Promise<string> {
-    if (known === this.#version)
+    if (known === this.version)
       await Promise.allSettled([once(this.#changes, "change", { signal: AbortSignal.timeout(timeoutMs) })]);
-    return this.#version;
+    return this.version;
   }
 
   /** The returned contents are at least as recent as the returned version. */
   async inventory(): Promise<Inventory> {
-    const version = this.#version;
+    const { version } = this;
     const { ino, birthtimeMs } = statSync(join(this.dir, storeName));
     const { tags, manifests } = await this.#contents();
     return {
@@ -90,6 +101,16 @@ export class ImageStore {
     });
   }
 
+  /** Restarts the retention period of each manifest that is tagged or used, as if it were pushed now. */
+  async renew(isUsed: (digest: string) => boolean, nowMs: number): Promise<void> {
+    const { tags, manifests } = await this.#contents();
+    const tagged = new Set(tags.map(linkName));
+    const links = manifests.flatMap((each) =>
+      tagged.has(linkName(each)) || isUsed(each.digest) ? `${each.path}/link` : [],
+    );
+    await this.#runOnPaths(["touch", "-c", "-d", `@${Math.floor(nowMs / 1000)}`], links);
+  }
+
   /** Collects garbage while pulls continue. Deletes nothing if a manifest cannot be read. */
   collect(keep: RetentionPolicy["manifest"], isDryRun = false): Promise<CollectedGarbage> {
     return this.pushes.runExclusive(async () => {
@@ -113,10 +134,14 @@ export class ImageStore {
     return parseListing(tags + (await find("-printf", String.raw`%p %s %T@\n`)));
   }
 
+  async #runOnPaths(command: readonly string[], paths: readonly string[]): Promise<void> {
+    for (let start = 0; start < paths.length; start += pathsPerCommand)
+      await runAsStoreOwner(this.dir, ...command, "--", ...paths.slice(start, start + pathsPerCommand));
+  }
+
   async #remove(paths: readonly string[]): Promise<void> {
     try {
-      for (let start = 0; start < paths.length; start += removeBatchSize)
-        await runAsStoreOwner(this.dir, "rm", "-rf", "--", ...paths.slice(start, start + removeBatchSize));
+      await this.#runOnPaths(["rm", "-rf"], paths);
     } finally {
       if (paths.length > 0) this.markChanged();
     }

@@ -33,7 +33,7 @@ export function addRegistryCommands(program: Command, context: CommandContext): 
     .option("--dry-run", "only show how much space would be freed")
     .action(async (flags) => (await actions()).gc(context, flags));
   command("move", "move the registry and its images to this node")
-    .option("--force", "move even if the registry's node is unreachable, using the images on this node")
+    .option("--force", "take over from an unreachable node even if this node lacks some of its images")
     .action(async (flags) => (await actions()).move(context, flags));
   command("purge", "delete the images and passwords of a disabled registry, on all nodes")
     .option("--yes", "confirm the deletion")

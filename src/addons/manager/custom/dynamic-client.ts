@@ -4,7 +4,7 @@
  * ended.
  */
 import { ignoreStatusCodes } from "#lib/base/errors.ts";
-import type { ApiClient, ResourceName } from "#kube/client/types.ts";
+import type { ApiClient, Client, ResourceName, TypedResource } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { groupVersionOf } from "./manifest.ts";
 import type { ObjectReference } from "./record.ts";
@@ -91,6 +91,18 @@ export class DynamicClient {
     return this.client.patch(await this.requireResource(object), namespace, name, "apply", body, options);
   }
 
+  async mergePatch(live: KubeObject, patch: object): Promise<KubeObject> {
+    const { namespace, name = "" } = live.metadata;
+    return this.client.patch(
+      await this.requireResource(live),
+      namespace,
+      name,
+      "merge",
+      patch,
+      this.#writeOptions,
+    );
+  }
+
   async delete(live: KubeObject): Promise<void> {
     const { namespace, name = "", uid = "", deletionTimestamp } = live.metadata;
     if (deletionTimestamp !== undefined || this.#writeOptions.dryRun) return;
@@ -101,6 +113,23 @@ export class DynamicClient {
     } as const;
     await unlessMissing(this.client.delete(await this.requireResource(live), namespace, name, options));
   }
+}
+
+export async function* listAllPages<T extends KubeObject>(
+  client: Client,
+  resource: TypedResource<T>,
+  namespace?: string,
+): AsyncGenerator<T> {
+  let next: string | undefined;
+  do {
+    const page = await client.list(resource, {
+      limit: 100,
+      ...(namespace && { namespace }),
+      ...(next && { continue: next }),
+    });
+    yield* page.items;
+    next = page.continue;
+  } while (next);
 }
 
 export async function unlessMissing<T>(call: Promise<T>): Promise<T | undefined> {
