@@ -5,6 +5,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { nodePaths } from "#cluster/state/paths.ts";
@@ -121,10 +122,14 @@ describe("an appliance", { skip: skipUnlessSlow }, () => {
     writeFileSync(`${files}/images/cut.tar`, readFileSync(`${files}/images/app.tar`).subarray(0, 5000));
     renameSync(`${files}/images/app.tar`, `${files}/images/renamed.tar`);
     writeFileSync(`${files}/manifests/app.yaml`, "");
+    await using stalled = await open(`${files}/manifests/half.yaml`, "w", 0o644);
+    await stalled.write("{apiVersion: v1, kind: ConfigMap, metadata: {name: half}}");
     await awaitPass("first");
-    await waitFor("the warnings", async () =>
-      /cut\.tar: failed to import.*app\.yaml: .*no Kubernetes objects/s.test(await trivet("status")),
-    );
+    await waitFor("the warnings", async () => /cut\.tar: failed to import/.test(await trivet("status")));
+    await waitFor("the open file's warning", async () => /half\.yaml: waiting/.test(await trivet("status")));
+    assert.equal(await kubectl.ok(["get", "configmap", "half", "--ignore-not-found"]), "");
+    await stalled.close();
+    await waitFor("the closed file", () => kubectl.ok(["get", "configmap", "half"]));
     for (const path of ["images/cut.tar", "manifests/app.yaml"]) rmSync(join(files, path));
     await waitFor("no warning", async () => !(await trivet("status")).includes(files));
     await kubectl.ok(["get", "deployment/app", "pvc/data"]);

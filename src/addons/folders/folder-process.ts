@@ -20,10 +20,16 @@ process.once("message", (job: FolderJob) => {
 async function handleFiles({ dataDir, archives, manifests }: FolderJob): Promise<FileProblem[]> {
   const problems = await importArchives(dataDir, Object.keys(archives));
   if (Object.keys(manifests).length === 0) return problems;
-  const seen = readFolderRecord(dataDir, "objects");
+  const memory = {
+    objects: readFolderRecord(dataDir, "objects"),
+    histories: readFolderRecord(dataDir, "histories"),
+  };
   problems.push(
-    ...(await withAdminClient(dataDir, (client) => applyManifests(client, manifests, seen), { deadlineMs })),
+    ...(await withAdminClient(dataDir, (client) => applyManifests(client, manifests, memory), {
+      deadlineMs,
+    })),
   );
-  writeFolderRecord(dataDir, "objects", seen);
+  writeFolderRecord(dataDir, "histories", memory.histories);
+  writeFolderRecord(dataDir, "objects", memory.objects);
   return problems;
 }

@@ -4,6 +4,7 @@ import { lstat, readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { errorMessage } from "#lib/base/errors.ts";
 import { isRootOnly, requireRootOnlyAsync } from "#lib/host/root-only.ts";
+import { isOpenForWriting } from "./writers.ts";
 
 export interface Listing {
   /** The stamp of each file by path, in name order. */
@@ -39,6 +40,23 @@ export async function scanFolder(folder: string | undefined): Promise<Listing> {
   }
   if (folder !== undefined) await visit(folder);
   return listing;
+}
+
+/** Turns each selected file that is open for writing into a problem. A copy that has stalled does not change its file. */
+export async function withholdOpenFiles(
+  { files, problems }: Listing,
+  isSelected: (path: string, stamp: string) => boolean,
+): Promise<void> {
+  for (const [path, stamp] of files) {
+    if (!isSelected(path, stamp)) continue;
+    const problem = await isOpenForWriting(path).then(
+      (isOpen) => isOpen && "waiting for the process that writes the file to close it",
+      (error: unknown) => `failed to read: ${errorMessage(error)}`,
+    );
+    if (problem === false) continue;
+    files.delete(path);
+    problems.set(path, problem);
+  }
 }
 
 /** Changes whenever a file is written or replaced. */

@@ -9,7 +9,7 @@ import { errorMessage } from "#lib/base/errors.ts";
 import { equalJson } from "#lib/base/json.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { startModule } from "#lib/host/subprocess.ts";
-import { scanFolder } from "./scan.ts";
+import { scanFolder, withholdOpenFiles } from "./scan.ts";
 
 export interface FolderOptions {
   dataDir: string;
@@ -33,8 +33,10 @@ export interface FileProblem {
   isFinal?: boolean;
 }
 
-/** A file is handled once it has not changed for this long. */
+/** A file is complete once it has not changed for this long, and is not open for writing. */
 const scanIntervalMs = 2000;
+/** Another node may have recreated a deleted object from an older copy, which no file here reveals. */
+const resyncMs = 15 * 60_000;
 const retryBackoff = { initialMs: 2000, maxMs: 300_000 };
 
 export function watchFolders({ dataDir, imageDir, manifestDir, clock, logger }: FolderOptions): {
@@ -49,7 +51,7 @@ export function watchFolders({ dataDir, imageDir, manifestDir, clock, logger }: 
 
   const onFailure = (error: unknown): void =>
     logger.debug("will retry the folders", { error: errorMessage(error) });
-  const worker = new Reconciler({ clock, backoff: retryBackoff, onFailure }, async () => {
+  const worker = new Reconciler({ clock, backoff: retryBackoff, resyncMs, onFailure }, async () => {
     const found = await runJob(job, stop.signal).catch((error: unknown): FileProblem[] =>
       [imageDir, manifestDir].flatMap((path) => (path ? { path, message: errorMessage(error) } : [])),
     );
@@ -67,6 +69,13 @@ export function watchFolders({ dataDir, imageDir, manifestDir, clock, logger }: 
     { name: "scanning the folders", clock, logger, resyncMs: scanIntervalMs },
     async () => {
       const [images, manifests] = [await scanFolder(imageDir), await scanFolder(manifestDir)];
+      const stamps = new Map([...images.files, ...manifests.files]);
+      const handled = { ...job.archives, ...job.manifests };
+      for (const listing of [images, manifests])
+        await withholdOpenFiles(
+          listing,
+          (path, stamp) => previous.get(path) === stamp && handled[path] !== stamp,
+        );
       const settledIn = (files: Map<string, string>): Record<string, string> =>
         Object.fromEntries([...files].filter(([path, stamp]) => previous.get(path) === stamp));
       const next = { dataDir, archives: settledIn(images.files), manifests: settledIn(manifests.files) };
@@ -74,14 +83,13 @@ export function watchFolders({ dataDir, imageDir, manifestDir, clock, logger }: 
         path,
         message,
       }));
-      const current = new Map([...images.files, ...manifests.files]);
       const settledCount = Object.keys({ ...next.archives, ...next.manifests }).length;
       // While a file is written, only another file's change is worth a process.
       const isDue =
-        settledCount === current.size
+        settledCount === images.files.size + manifests.files.size
           ? isFirstJob || !equalJson([next, problems], [job, unreadable])
           : hasNewFile(next.archives, job.archives) || hasNewFile(next.manifests, job.manifests);
-      previous = current;
+      previous = stamps;
       if (!isDue) return;
       [job, unreadable, isFirstJob] = [next, problems, false];
       worker.resetBackoff();

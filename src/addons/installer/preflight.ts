@@ -23,6 +23,7 @@ import { StatusError } from "#lib/base/errors.ts";
 import { equalJson } from "#lib/base/json.ts";
 import { compatibilityLabel } from "#kube/contracts/compatibility-classes.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { explainUnservedKind } from "./unserved-kind.ts";
 
 /**
  * Returns the objects to store: labelled, deduplicated, with their namespaces set, and including the add-on's
@@ -128,12 +129,11 @@ async function isNamespaced(
   if (crd !== undefined) return crd.scope === "Namespaced";
   const resource = await api.resourceOf(object);
   if (resource !== undefined) return resource.namespaced;
-  throw new Error(
-    `${titleOf(object)}: neither the cluster nor a CRD of the add-on defines this kind in ${object.apiVersion}`,
-  );
+  throw new Error(`${titleOf(object)}: ${await explainUnservedKind(api, object)}`);
 }
 
-function findCrdSpec(object: KubeObject, all: readonly KubeObject[]): CrdSpec | undefined {
+/** Returns the CRD among `all` that serves the object's kind. */
+export function findCrdSpec(object: KubeObject, all: readonly KubeObject[]): CrdSpec | undefined {
   const { group, version } = groupVersionOf(object.apiVersion);
   return all
     .filter(isCrd)

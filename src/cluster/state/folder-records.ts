@@ -6,11 +6,21 @@ import { tryParseJson } from "#lib/base/validate.ts";
 import type { Schema } from "#lib/base/validate.ts";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 
+/** The versions of one object that nodes have applied from their manifest folders. */
+export interface VersionHistory {
+  /** Counts the changes of version, so that the later of two histories is known. */
+  revision: number;
+  /** The current version is last. */
+  digests: string[];
+}
+
 export interface FolderRecords {
   /** The names of the images of each imported archive, by the archive's fingerprint. */
   archives: Record<string, string[]>;
   /** The digest of this node's copy of each object, as of the last time that it was handled. */
   objects: Record<string, string>;
+  /** The latest history that this node has seen of each object. */
+  histories: Record<string, VersionHistory>;
   /** What is wrong with each file, by path. */
   problems: Record<string, string>;
 }
@@ -18,6 +28,7 @@ export interface FolderRecords {
 const schemas: { [Name in keyof FolderRecords]: Schema<FolderRecords[Name]> } = {
   archives: v.record(v.string(), v.array(v.string())),
   objects: v.record(v.string(), v.string()),
+  histories: v.record(v.string(), v.object({ revision: v.number(), digests: v.array(v.string()) })),
   problems: v.record(v.string(), v.string()),
 };
 

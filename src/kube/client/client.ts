@@ -269,6 +269,7 @@ function writeQuery(writeOptions: WriteOptions): Record<string, string | undefin
   return {
     fieldManager: writeOptions.fieldManager,
     dryRun: writeOptions.dryRun === true ? "All" : undefined,
+    fieldValidation: writeOptions.isStrict === true ? "Strict" : undefined,
   };
 }
 

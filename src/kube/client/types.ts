@@ -34,6 +34,8 @@ export interface WriteOptions {
   subresource?: string;
   fieldManager?: string;
   dryRun?: boolean;
+  /** Rejects unknown fields, instead of dropping them. */
+  isStrict?: boolean;
   /**
    * The write is rejected with Conflict unless the node's replica is the leader in this Raft term (header
    * "Trivet-Fence-Term").
