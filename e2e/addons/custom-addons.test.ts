@@ -80,7 +80,8 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
       "shop/templates/a.yaml": configMap("{{ .Release.Name }}", "{{ .Values.colour }}"),
       "shop/templates/b.yaml": configMap("drawn", stableRandomValue),
       "shop/templates/c.yaml": "{apiVersion: shop.example/v1, kind: Offer, metadata: {name: a}}",
-      "red.yaml": "colour: red",
+      "red.yaml": "{colour: red, unused: true}",
+      "size.yaml": "size: large",
     });
     await trivet("helm package shop");
     const { url, files } = await startMirror(context);
@@ -111,12 +112,24 @@ test("manifests, a kustomization and charts", { skip }, async (context) => {
     assert.equal(await valueOf("shop", "shop"), "red");
     const generated = await valueOf("drawn", "shop");
     assert.equal(await trivet("enable shop-1.0.0.tgz -f red.yaml"), "shop is enabled\n");
-    await trivet(`enable ${url.replace("http", "oci")}/shop --plain-http --version 1.0.0 --set colour=blue`);
+    assert.match(
+      await trivet(
+        `enable ${url.replace("http", "oci")}/shop --plain-http --version 1.0.0 -f size.yaml --set colour=blue`,
+      ),
+      /reset the value unused\n/,
+    );
     assert.deepEqual([await valueOf("shop", "shop"), await valueOf("drawn", "shop")], ["blue", generated]);
-    await kubectl.ok(["create", "configmap", "mine", "-n", "shop"]);
+    rmSync(`${home}/size.yaml`);
+    write({
+      "shop/templates/a.yaml": configMap("shop", "{{ .Values.colour }}-{{ .Values.size }}"),
+      "shop/templates/d.yaml": `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data},
+        spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`,
+    });
+    await trivet("enable ./shop");
+    assert.equal(await valueOf("shop", "shop"), "blue-large");
     assert.match(
       await trivet("disable shop"),
-      /Namespace shop is kept: ConfigMap shop\/mine would be deleted/,
+      /Namespace shop is kept: PersistentVolumeClaim shop\/data would be deleted.*shop\/data is kept: it holds data/s,
     );
   });
 

@@ -3,8 +3,8 @@
  * Helm or need the chart.
  */
 import { createHash } from "node:crypto";
-import { existsSync, mkdtempDisposableSync, readFileSync, statSync } from "node:fs";
-import { relative, resolve } from "node:path";
+import { mkdirSync, mkdtempDisposableSync, readFileSync } from "node:fs";
+import { join, relative } from "node:path";
 import * as v from "valibot";
 import type { DynamicClient } from "#addons/manager/custom/dynamic-client.ts";
 import { groupVersionOf, sharedCrdAnnotation } from "#addons/manager/custom/manifest.ts";
@@ -18,6 +18,7 @@ import { parseManifests } from "./documents.ts";
 import type { AddonSource, OpenedSource } from "./source.ts";
 import { listFilesRecursively } from "./source.ts";
 import { captureToolOutput } from "./tool-output.ts";
+import { helmFlagsFor, readValues } from "./values.ts";
 
 export async function openChart(
   context: OperationContext,
@@ -25,26 +26,27 @@ export async function openChart(
   tempDir: string,
   localPath?: string,
 ): Promise<OpenedSource> {
-  const { set = [] } = addon;
-  const values = (addon.values ?? []).map((file) => resolve(file));
-  for (const file of values)
-    if (!existsSync(file) || !statSync(file).isFile()) throw new Error(`values file ${file} not found`);
+  const given = readValues(addon.values, addon.set);
   const path = localPath ?? (await pull(context, addon, tempDir));
   const { value } = parseYaml(await captureToolOutput(context, "helm", ["show", "chart", path]));
   const chart = validate(v.object({ name: v.string(), version: v.string() }), value, "Chart.yaml");
-  const digest = createHash("sha256").update(JSON.stringify(set));
-  for (const root of [path, ...values])
-    for (const file of listFilesRecursively(root))
-      digest.update(`\0${relative(root, file)}\0`).update(readFileSync(file));
   return {
     defaultName: chart.name,
     origin: `chart ${chart.name}`,
     description: `Helm chart ${chart.name} ${chart.version}`,
-    digest: digest.digest("hex"),
-    async render({ name, namespace, isUpgrade }, { api, kubeconfig }) {
-      // The output can contain Secrets, so it must not reach a disk.
+    digestWith({ files, set }) {
+      const digest = createHash("sha256").update(JSON.stringify(set));
+      for (const file of listFilesRecursively(path))
+        digest.update(`\0${relative(path, file)}\0`).update(readFileSync(file));
+      for (const { content } of files) digest.update("\0\0").update(content, "base64");
+      return digest.digest("hex");
+    },
+    values: given,
+    async render({ name, namespace, isUpgrade, values }, { api, kubeconfig }) {
+      // The values and the output can contain Secrets, so they must not reach a disk.
       using rendered = mkdtempDisposableSync("/dev/shm/trivet-rendered-");
-      const output = rendered.path;
+      const output = join(rendered.path, "output");
+      mkdirSync(output);
       const flags = [
         `--namespace=${namespace}`,
         `--is-upgrade=${isUpgrade}`,
@@ -55,8 +57,7 @@ export async function openChart(
         // Helm 4 validates what it prints to stdout, and would reject resources whose CRD is part of the chart.
         `--output-dir=${output}`,
         ...(await capabilityFlags(api)),
-        ...values.map((file) => `--values=${file}`),
-        ...set.map((each) => `--set=${each}`),
+        ...helmFlagsFor(values, rendered.path),
       ];
       await captureToolOutput(context, "helm", ["template", name, path, ...flags], kubeconfig);
       return listFilesRecursively(output).flatMap((file) =>

@@ -23,10 +23,13 @@ import { kubeconfigPath } from "#lib/host/paths.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { listAddons } from "#ops/admin-client/addons.ts";
 import { withAdminClient } from "#ops/admin-client/node-access.ts";
+import { representsData } from "#ops/undo/plan/data-graph.ts";
 import { openSource } from "./open.ts";
 import { reportKeptObjects, waitUntilReconciled } from "./outcome.ts";
 import { normalizeObjects, preflight } from "./preflight.ts";
 import type { AddonSource, OpenedSource } from "./source.ts";
+import { decodeValues, droppedKeys, encodeValues } from "./values.ts";
+import type { ChartValues } from "./values.ts";
 
 export interface CustomAddonPlan {
   name: string;
@@ -59,7 +62,7 @@ export async function planCustomAddon(
     if (builtIn.includes(name))
       throw new Error(`"${name}" is a built-in add-on: choose another name with --name`);
     if (source.namespace !== undefined) requireDnsLabel(source.namespace, 63, "--namespace");
-    const { baseSecret, spec, objects, changes } = await withAdminClient(dataDir, (client) =>
+    const { baseSecret, spec, objects, values, changes } = await withAdminClient(dataDir, (client) =>
       prepare(
         { api: new DynamicClient(client, { dryRun: true }), kubeconfig: kubeconfigPath(dataDir) },
         name,
@@ -67,7 +70,12 @@ export async function planCustomAddon(
         opened,
       ),
     );
-    const desiredState = { spec, objects: encodeObjects(objects) };
+    const encodedValues = encodeValues(values);
+    const desiredState = {
+      spec,
+      objects: encodeObjects(objects, encodedValues.length),
+      values: encodedValues,
+    };
     const desired = new Set(objects.map(keyOf));
     const obsolete = (baseSecret ? decodeRecord(baseSecret).status.inventory : []).filter(
       (each) => !desired.has(keyOf(each)),
@@ -94,10 +102,11 @@ async function prepare(
   baseSecret: RecordSecret | undefined;
   spec: AddonSpec;
   objects: KubeObject[];
+  values: ChartValues;
   changes: string[];
 }> {
   const { api } = cluster;
-  const { origin, description, digest } = opened;
+  const { origin, description } = opened;
   const baseSecret = await readSecret(api.client, name);
   const old = baseSecret && decodeRecord(baseSecret);
   if (old !== undefined && old.spec.origin !== origin && source.name === undefined)
@@ -105,6 +114,9 @@ async function prepare(
       `add-on "${name}" was installed from ${old.spec.origin}: use "--name ${name}" to replace it, or another name to keep both`,
     );
   const namespace = source.namespace ?? old?.spec.namespace ?? "default";
+  const storedValues = decodeValues(old?.spec.operation === "delete" ? undefined : baseSecret);
+  const values = opened.values ?? storedValues;
+  const digest = opened.digestWith(values);
   const desiredFields = { origin, description, namespace, digest, runsHooks: source.hooks ?? true };
   const before = baseSecret && old?.spec.operation !== "delete" ? decodeObjects(baseSecret) : [];
   if (old !== undefined && before.length > 0 && equalJson(old.spec, { ...old.spec, ...desiredFields })) {
@@ -115,12 +127,13 @@ async function prepare(
       baseSecret,
       spec: { ...old.spec, revision },
       objects: before,
+      values,
       changes: isApplied ? [] : ["finish applying the stored revision"],
     };
   }
   const { appliedRevision = 0, inventory = [] } = old?.status ?? {};
   const isUpgrade = before.length > 0 && appliedRevision > 0;
-  const rendered = await opened.render({ name, namespace, isUpgrade }, cluster);
+  const rendered = await opened.render({ name, namespace, isUpgrade, values }, cluster);
   if (rendered.length === 0) throw new Error(`${origin} has no Kubernetes objects`);
   const objects = await normalizeObjects(api, rendered, { name, namespace });
   const reused = await preflight(api, objects, { name, inventory });
@@ -133,7 +146,12 @@ async function prepare(
     baseSecret,
     spec,
     objects,
-    changes: [...objectChanges(before, objects, reused), ...hookRuns(objects, spec)],
+    values,
+    changes: [
+      ...droppedKeys(storedValues, values).map((key) => `reset the value ${key}`),
+      ...objectChanges(before, objects, reused),
+      ...hookRuns(objects, spec),
+    ],
   };
 }
 
@@ -146,7 +164,7 @@ function objectChanges(
     new Map(objects.filter((each) => hookEventsOf(each).length === 0).map((each) => [keyOf(each), each]));
   const [old, desired] = [byKey(before), byKey(after)];
   return [...new Map([...old, ...desired])].flatMap(([key, object]) => {
-    if (!desired.has(key)) return [`remove ${titleOf(object)}`];
+    if (!desired.has(key)) return [`${representsData(object) ? "keep" : "remove"} ${titleOf(object)}`];
     if (!old.has(key))
       return [`${isNamespace(object) || reused.has(key) ? "use" : "add"} ${titleOf(object)}`];
     return reused.has(key) || equalJson(old.get(key), object) ? [] : [`change ${titleOf(object)}`];

@@ -12,6 +12,7 @@ import { parseManifests } from "./documents.ts";
 import type { AddonSource, OpenedSource } from "./source.ts";
 import { listFilesRecursively, manifestExtension, maxManifestBytes } from "./source.ts";
 import { captureToolOutput } from "./tool-output.ts";
+import { noValues } from "./values.ts";
 
 const kustomizations = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 
@@ -47,7 +48,8 @@ export async function openSource(
     defaultName: basename(path).replace(manifestExtension, ""),
     origin: path,
     description: `${isKustomization ? "Kustomization" : "Manifests"} from ${path}`,
-    digest: hash("sha256", JSON.stringify(objects)),
+    digestWith: () => hash("sha256", JSON.stringify(objects)),
+    values: noValues,
     render: async () => objects,
   };
 }

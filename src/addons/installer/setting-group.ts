@@ -51,6 +51,8 @@ async function planEntry(
 ): Promise<CustomAddonPlan> {
   const { source = "", "plain-http": plainHttp, ...rest } = addons[name] ?? {};
   return (await import("./enable.ts")).planCustomAddon(context, dataDir, {
+    // An entry declares all values, so removing its last one must not bring back the stored ones.
+    set: [],
     ...rest,
     name,
     source,

@@ -8,6 +8,7 @@ import type { DynamicClient } from "#addons/manager/custom/dynamic-client.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { requireRootOnly } from "#lib/host/root-only.ts";
 import type { ListedAddon } from "#ops/admin-client/addons.ts";
+import type { ChartValues } from "./values.ts";
 
 export const manifestExtension = /\.(ya?ml|json)$/i;
 export const maxManifestBytes = 2 ** 26;
@@ -24,7 +25,7 @@ export interface AddonSource {
   repo?: string | undefined;
   plainHttp?: boolean | undefined;
   version?: string | undefined;
-  /** The paths of Helm values files. */
+  /** The paths of Helm values files. Without both `values` and `set`, a chart keeps the values that it has. */
   values?: readonly string[] | undefined;
   set?: readonly string[] | undefined;
   /** If false, Helm hooks are skipped. */
@@ -37,9 +38,11 @@ export interface OpenedSource {
   origin: string;
   description: string;
   /** A hash of the input instead of the rendered objects, because a chart may generate new passwords on each render. */
-  digest: string;
+  digestWith(values: ChartValues): string;
+  /** Undefined if a chart is to keep its stored values. */
+  values: ChartValues | undefined;
   render(
-    release: { name: string; namespace: string; isUpgrade: boolean },
+    release: { name: string; namespace: string; isUpgrade: boolean; values: ChartValues },
     cluster: { api: DynamicClient; kubeconfig: string },
   ): Promise<KubeObject[]>;
 }

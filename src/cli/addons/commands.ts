@@ -29,7 +29,11 @@ function sourceFlags(command: Command): Command {
     .option("--repo <url>", "Helm repository that contains the chart")
     .option("--plain-http", "connect to the OCI registry without TLS")
     .option("--version <version>", "chart version (default: the latest)")
-    .option("-f, --values <file>", "file with chart values; can be repeated", collect)
+    .option(
+      "-f, --values <file>",
+      "file with chart values; can be repeated (default: the values of the last update)",
+      collect,
+    )
     .option("--set <key=value>", "set a chart value; can be repeated", collect)
     .option("--dry-run", "check the add-on and show what would change");
 }

@@ -11,6 +11,7 @@ import { until } from "#lib/testing/until.test-support.ts";
 import { parseManifests } from "#addons/installer/documents.ts";
 import { normalizeObjects, preflight } from "#addons/installer/preflight.ts";
 import { createClient } from "#kube/client/client.ts";
+import type { KubeObject } from "#kube/kinds/object.ts";
 import { DynamicClient } from "./dynamic-client.ts";
 import { CustomAddonController } from "./controller.ts";
 import { referenceTo } from "./manifest.ts";
@@ -152,6 +153,65 @@ test("custom resources are created after their CRD and deleted before their oper
   assert.equal((await app.get(crd))!.metadata.deletionTimestamp, undefined);
 });
 
+const claim = (metadata: string) =>
+  manifest(
+    "v1",
+    "PersistentVolumeClaim",
+    metadata,
+    "spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}",
+  );
+const ownedBy = ({ apiVersion, kind, metadata: { name, uid } }: KubeObject) =>
+  `ownerReferences: [${JSON.stringify({ apiVersion, kind, name, uid })}]`;
+
+test("pruning, hooks and removal keep PVCs and their namespace, and the add-on can use them again", async () => {
+  const app = addon("data");
+  const hook = claim("hook, annotations: {helm.sh/hook: 'pre-install,pre-upgrade'}");
+  const claims = [claim("pruned"), claim("kept"), hook];
+  const read = () =>
+    Promise.all(
+      claims.map(async (each) => {
+        const { uid, deletionTimestamp } = (await app.get(each))?.metadata ?? {};
+        return { uid, deletionTimestamp };
+      }),
+    );
+  await app.submit("install", configMap("a"), ...claims);
+  await app.waitUntilReconciled();
+  const before = await read();
+  await app.submit("upgrade", configMap("a"), claim("kept"), hook);
+  await app.waitUntilReconciled();
+  await app.submit("delete");
+  await app.waitUntilRemoved();
+  assert.equal(await app.get(configMap("a")), undefined);
+  assert.ok(!(await app.isNamespaceTerminating()));
+  await app.submit("install", ...claims);
+  await app.waitUntilReconciled();
+  assert.deepEqual(await read(), before);
+});
+
+test("a StatefulSet releases its PVCs before it is deleted, and any other owner of a PVC is kept", async () => {
+  const app = addon("owners");
+  const set = manifest(
+    "apps/v1",
+    "StatefulSet",
+    "db",
+    `spec: {persistentVolumeClaimRetentionPolicy: {whenDeleted: Delete}, selector: {matchLabels: {a: b}},
+    template: {metadata: {labels: {a: b}}, spec: {containers: [{name: a, image: a}]}}}`,
+  );
+  await app.submit("install", set, configMap("owner"));
+  await app.waitUntilReconciled();
+  await app.create(claim(`data-db-0, ${ownedBy((await app.get(set))!)}`));
+  const middle = await app.create(configMap(`middle, ${ownedBy((await app.get(configMap("owner")))!)}`));
+  await app.create(claim(`indirect, ${ownedBy(middle)}`));
+  await app.submit("delete");
+  await app.waitForStatus(/StatefulSet owners\/db to release its PVCs/);
+  await app.patch(set, { status: { observedGeneration: 2 } }, { subresource: "status" });
+  await app.waitUntilRemoved();
+  assert.equal(await app.get(set), undefined);
+  assert.equal((await app.get(claim("data-db-0")))!.metadata.ownerReferences, undefined);
+  assert.ok(await app.get(configMap("owner")));
+  assert.ok(!(await app.isNamespaceTerminating()));
+});
+
 test("a new leader resumes a hook, and a failed hook runs again only for a new revision", async () => {
   const app = addon("hooked");
   const hookAnnotations = (event: string) =>
@@ -278,7 +338,7 @@ const invalidManifests: [string[], RegExp][] = [
   [[configMap("a, namespace: nowhere")], /namespace "nowhere" does not exist/],
   [[configMap("A")], /ConfigMap new\/A: .* is invalid/],
   [[manifest("v1", "ConfigMap", "a", "dada: {}")], /dada: field not declared/],
-  [[manifest("extensions/v1beta1", "Ingress", "a")], /neither the cluster nor a CRD/],
+  [[manifest("extensions/v1beta1", "Ingress", "a")], /convert the object to Ingress in networking/],
   [
     [manifest("rbac.authorization.k8s.io/v1", "ClusterRole", "view")],
     /ClusterRole view: the object already exists and is not/,

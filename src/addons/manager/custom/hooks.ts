@@ -5,6 +5,7 @@
  */
 import type { PodStatus } from "#kube/kinds/types/core-v1.d.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
+import { representsData } from "#ops/undo/plan/data-graph.ts";
 import { PendingError } from "./dynamic-client.ts";
 import type { DynamicClient } from "./dynamic-client.ts";
 import {
@@ -37,7 +38,7 @@ export function hooksForEvent(event: string, objects: readonly KubeObject[]): Ku
 
 /**
  * Returns if the hook has succeeded, and throws PendingError while it is running. A failed hook is kept, so that its
- * logs can be read.
+ * logs can be read. Each run creates a hook again, except for a PVC.
  */
 export async function runHook(
   api: DynamicClient,
@@ -48,7 +49,7 @@ export async function runHook(
   let live = await api.get(referenceTo(hook));
   if (live !== undefined && !isOwnedBy(addon, [], live))
     throw new Error(`${titleOf(live)}: ${ownershipConflictMessage(live)}`);
-  if (live !== undefined && live.metadata.annotations?.[runAnnotation] !== run) {
+  if (live !== undefined && live.metadata.annotations?.[runAnnotation] !== run && !representsData(live)) {
     await api.delete(live);
     live = await api.get(referenceTo(hook));
     if (live !== undefined) throw deletionPendingError(live);

@@ -1,7 +1,7 @@
 /**
  * Defines the stored format of a custom add-on: manifests or a Helm chart that a user has installed with `trivet
  * enable`. It is one Secret in kube-system, because manifests contain credentials and are applied with cluster-admin
- * permissions. The CLI writes `spec` and `objects`, and the leader writes `status`.
+ * permissions. The CLI writes `spec`, `objects` and a chart's `values`, and the leader writes `status`.
  */
 import * as v from "valibot";
 import { parseObjectsJson } from "#lib/base/validate.ts";
@@ -14,7 +14,7 @@ export const recordSelection = { namespace: settingsNamespace, fieldSelector: `t
 export const recordPrefix = "trivet-addon.";
 
 export interface RecordSecret extends KubeObject {
-  data?: { spec?: string; objects?: string; status?: string };
+  data?: { spec?: string; objects?: string; values?: string; status?: string };
 }
 
 const specSchema = v.object({

@@ -1,11 +1,12 @@
 /**
- * Deletes the objects of a custom add-on (a user's manifests or Helm chart) in stages, in reverse creation order. A
- * Namespace or CRD is kept if deleting it would also delete objects that do not belong to the add-on.
+ * Deletes the objects of a custom add-on (a user's manifests or Helm chart) in stages, in reverse creation order. PVCs,
+ * volumes and snapshots are kept, and so is an object whose deletion would take them or foreign objects with it.
  */
 import { StatusError } from "#lib/base/errors.ts";
-import type { ResourceName } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { PendingError } from "./dynamic-client.ts";
+import { representsData } from "#ops/undo/plan/data-graph.ts";
+import { claimsOwnedBy, maxOwnerDepth, releaseClaims } from "./claims.ts";
+import { listAllPages, PendingError } from "./dynamic-client.ts";
 import type { DynamicClient } from "./dynamic-client.ts";
 import {
   holdsObjects,
@@ -19,8 +20,6 @@ import {
 import type { CrdSpec } from "./manifest.ts";
 import type { ObjectReference } from "./record.ts";
 
-const maxOwnerDepth = 8;
-
 /** Returns the objects that are kept. Throws PendingError while the objects of a stage are still terminating. */
 export async function removeObjects(
   api: DynamicClient,
@@ -33,6 +32,7 @@ export async function removeObjects(
     for (const reference of stage) {
       const live = await api.get(reference);
       if (live === undefined || !isOwnedBy(addon, [reference], live)) continue;
+      if (keptBecause(live) === undefined) await releaseClaims(api, live);
       if ((await reasonToKeep(api, live)) !== undefined) kept.push(reference);
       else {
         await api.delete(live);
@@ -53,8 +53,10 @@ export function deletionPendingError(live: KubeObject): PendingError {
 
 export async function reasonToKeep(api: DynamicClient, live: KubeObject): Promise<string | undefined> {
   if (live.metadata.deletionTimestamp !== undefined) return undefined;
-  if (live.metadata.annotations?.["helm.sh/resource-policy"] === "keep")
-    return "it has the annotation helm.sh/resource-policy=keep";
+  const reason = keptBecause(live);
+  if (reason !== undefined) return reason;
+  const [claim] = await claimsOwnedBy(api, live);
+  if (claim !== undefined) return `${titleOf(claim)} would be deleted with it`;
   try {
     for await (const contained of contentsOf(api, live))
       if (!isAutoCreated(contained) && !(await willBeDeleted(api, contained, 0)))
@@ -67,28 +69,25 @@ export async function reasonToKeep(api: DynamicClient, live: KubeObject): Promis
   return undefined;
 }
 
+function keptBecause(live: KubeObject): string | undefined {
+  if (representsData(live)) return 'it holds data; to discard that, use "kubectl delete"';
+  return live.metadata.annotations?.["helm.sh/resource-policy"] === "keep"
+    ? "it has the annotation helm.sh/resource-policy=keep"
+    : undefined;
+}
+
 async function* contentsOf(api: DynamicClient, live: KubeObject): AsyncGenerator<KubeObject> {
   if (isCrd(live)) {
     const { group = "", names, versions } = live["spec"] as CrdSpec;
     const version = versions?.find((each) => each.served)?.name;
-    if (version !== undefined) yield* listAllPages(api, { group, version, plural: names?.plural ?? "" }, {});
+    if (version !== undefined)
+      yield* listAllPages(api.client, { group, version, plural: names?.plural ?? "" });
   } else if (isNamespace(live)) {
     for (const apiVersion of await api.apiVersions())
       for (const resource of await api.resourcesOf(apiVersion))
         if (resource.namespaced && ["list", "delete"].every((verb) => resource.verbs.includes(verb)))
-          yield* listAllPages(api, resource, { namespace: live.metadata.name ?? "" });
+          yield* listAllPages(api.client, resource, live.metadata.name);
   }
-}
-
-async function* listAllPages(
-  api: DynamicClient,
-  resource: ResourceName,
-  options: { namespace?: string; continue?: string },
-): AsyncGenerator<KubeObject> {
-  const page = await api.client.list(resource, { ...options, limit: 100 });
-  yield* page.items;
-  if (page.continue !== undefined)
-    yield* listAllPages(api, resource, { ...options, continue: page.continue });
 }
 
 /** Returns true for objects that appear in a namespace automatically. */

@@ -35,10 +35,12 @@ export function decodeObjects(secret: RecordSecret): KubeObject[] {
   return parseObjectsJson(v.array(v.looseObject({ metadata: v.object({}) })), json, "add-on manifests");
 }
 
-export function encodeObjects(objects: readonly KubeObject[]): string {
+/** `otherBytes` is the size of the chart's values, which share the Secret. */
+export function encodeObjects(objects: readonly KubeObject[], otherBytes = 0): string {
   const json = Buffer.from(JSON.stringify(objects));
   const compressed = zstdCompressSync(json);
-  const sizeBytes = compressed.length + statusBytes.fixed + objects.length * statusBytes.perObject;
+  const sizeBytes =
+    compressed.length + otherBytes + statusBytes.fixed + objects.length * statusBytes.perObject;
   if (sizeBytes > maxSecretBytes || json.length > maxUncompressedBytes)
     throw new Error(
       "the add-on is too large (1 MiB compressed, 32 MiB uncompressed): split it into several add-ons",
@@ -51,18 +53,18 @@ export async function storeDesiredState(
   client: Client,
   name: string,
   base: RecordSecret | undefined,
-  desired: { spec: AddonSpec; objects?: string },
+  desired: { spec: AddonSpec; objects?: string; values?: string },
 ): Promise<void> {
   const data = { ...desired, spec: encodeSpec(desired.spec) };
   const metadata = { namespace: settingsNamespace, name: recordPrefix + name };
   for (let attempt = 1; ; attempt++) {
     const current = await readSecret(client, name);
-    if (current?.data?.spec === data.spec) break;
-    if (current?.data?.spec !== base?.data?.spec)
+    const stored = current?.data;
+    if (stored?.spec === data.spec && stored.values === (data.values ?? stored.values)) break;
+    if (stored?.spec !== base?.data?.spec)
       throw new Error(`add-on "${name}" was changed concurrently by another command: try again`);
     try {
-      if (current !== undefined)
-        await client.update(secrets, { ...current, data: { ...current.data, ...data } });
+      if (current !== undefined) await client.update(secrets, { ...current, data: { ...stored, ...data } });
       else
         await client.create(secrets, { apiVersion: "v1", kind: "Secret", metadata, type: recordType, data });
       break;

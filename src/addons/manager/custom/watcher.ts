@@ -56,6 +56,7 @@ export function watchCustomAddons(
 
 function withoutObjects(secret: RecordSecret): RecordSecret {
   delete secret.data?.objects;
+  delete secret.data?.values;
   return dropManagedFields(secret);
 }
 
