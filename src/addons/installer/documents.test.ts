@@ -28,6 +28,7 @@ for (const [form, text] of Object.entries({
     kind: "ConfigMapList",
     items: items.map(({ metadata, data }) => ({ metadata, data })),
   }),
+  "objects that spell out the empty group": plain.replaceAll("v1", "/v1"),
   "a List": JSON.stringify({ kind: "List", items }),
 }))
   test(`all objects are read from ${form}`, () => assert.deepEqual(read(text), items));

@@ -97,7 +97,7 @@ function validateObject(value: unknown): KubeObject {
   if (
     typeof kind !== "string" ||
     typeof apiVersion !== "string" ||
-    !/^(\w[\w.-]*\/)?[\w-]+$/.test(apiVersion)
+    !/^((\w[\w.-]*)?\/)?[\w-]+$/.test(apiVersion)
   )
     throw new Error("the document is not a Kubernetes object: apiVersion or kind is missing or invalid");
   if (
@@ -110,7 +110,7 @@ function validateObject(value: unknown): KubeObject {
     throw new Error("metadata.namespace must be a string");
   requireStrings(metadata["labels"], "metadata.labels");
   requireStrings(metadata["annotations"], "metadata.annotations");
-  return value as KubeObject;
+  return { ...(value as KubeObject), apiVersion: apiVersion.replace(/^\//, "") };
 }
 
 function requireStrings(
