@@ -12,7 +12,6 @@ import { TestApi } from "#apiserver/server/test-api.test-support.ts";
 import { imageOf } from "#node/kubelet/image-sharing/images.test-support.ts";
 import { LocalImages } from "#node/kubelet/image-sharing/local-images.ts";
 import { repositoriesPath } from "#addons/registry/layout.ts";
-import { copied, copying } from "#addons/registry/placement.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
 import { driverName } from "#storage/local/plan/calls.ts";
 import { checkRemoval } from "./check.ts";
@@ -106,14 +105,14 @@ test("the cluster knows what only a dead node has, and a failed read is an error
 });
 
 test("the registry depends on a node unless a Ready node has a complete copy", () => {
-  for (const [standbyState, readyNodes, expected] of [
-    [copied, ["n1", "n2"], []],
-    [copying, ["n1", "n2"], ["n1"]],
-    [copied, ["n1"], ["n1"]],
-    [copied, ["n2"], ["n2"]],
+  for (const [copy, readyNodes, expected] of [
+    [{ currentCopy: "n2" }, ["n1", "n2"], []],
+    [{}, ["n1", "n2"], ["n1"]],
+    [{ currentCopy: "n2" }, ["n1"], ["n1"]],
+    [{ currentCopy: "n2" }, ["n2"], ["n2"]],
   ] as const) {
     const registry = {
-      placement: { primary: "n1", standby: "n2", standbyState },
+      placement: { primary: "n1", standby: "n2", ...copy },
       readyNodes: [...readyNodes],
     };
     assert.deepEqual(
