@@ -3,14 +3,12 @@
  * of which kubectl would silently drop an object or replace a character.
  */
 import { isUtf8 } from "node:buffer";
-import { errorMessage, succeeds } from "#lib/base/errors.ts";
-import { parseExactJson } from "#lib/base/exact-json.ts";
+import { errorMessage } from "#lib/base/errors.ts";
 import { findUnusualSpace } from "#kube/config-file/unusual-spaces.ts";
 import { isObject } from "#lib/base/json.ts";
 import type { JsonObject } from "#lib/base/json.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
-import { isTextTooDeep } from "#kube/yaml/depth.ts";
-import { parseYaml } from "#kube/yaml/read.ts";
+import { objectsOf, splitDocuments } from "#kube/yaml/documents.ts";
 import { decodeText, YamlError, yamlError } from "#kube/yaml/source.ts";
 
 const setByServer = [
@@ -30,19 +28,18 @@ export function parseManifests(bytes: Uint8Array, origin: string): KubeObject[] 
     // UTF-16 starts with a byte order mark. Another encoding, such as Latin-1, is harmless in a comment.
     const hasBadBytes = !isUtf8(bytes) && (bytes[0] ?? 0) < 0xfe;
     const text = hasBadBytes ? new TextDecoder().decode(bytes) : decodeText(bytes);
-    const json = splitJson(text);
-    return (json ?? splitYaml(text)).flatMap((document) => {
-      current = document;
-      if ([/^kind:/gm, /^metadata:/gm].every((key) => (document.match(key)?.length ?? 0) > 1))
+    return splitDocuments(text).flatMap((document) => {
+      current = document.text;
+      if ([/^kind:/gm, /^metadata:/gm].every((key) => (current.match(key)?.length ?? 0) > 1))
         throw new Error('missing "---" separator between two objects');
-      const value = json ? parseExactJson(document) : parseYaml(Buffer.from(document)).value;
-      if (hasBadBytes && JSON.stringify(value).includes("\ufffd"))
+      const values = objectsOf(document);
+      if (hasBadBytes && JSON.stringify(values).includes("\ufffd"))
         throw yamlError(
           "the text is not UTF-8: save the file in that encoding",
-          document.split("\ufffd")[0]!.split("\n").length,
+          current.split("\ufffd")[0]!.split("\n").length,
         );
-      const objects = flattenLists(value).map(validateObject).map(normalizeForApply);
-      linesBefore += document.split("\n").length - 1;
+      const objects = values.map(validateObject).map(normalizeForApply);
+      linesBefore += current.split("\n").length - 1;
       return objects;
     });
   } catch (cause) {
@@ -52,44 +49,6 @@ export function parseManifests(bytes: Uint8Array, origin: string): KubeObject[] 
     const hint = space ? `; on line ${linesBefore + space.line}, ${space.message}` : "";
     throw new Error(`${origin}, line ${linesBefore + line}: ${problem}${hint}`, { cause });
   }
-}
-
-/** Returns the objects of a JSON stream, or undefined for other text. JSON has escapes that the YAML parser rejects. */
-function splitJson(text: string): string[] | undefined {
-  if (!/^\s*\{/.test(text) || isTextTooDeep(Buffer.from(text))) return undefined;
-  const documents: string[] = [];
-  let [start, depth, isInString] = [0, 0, false];
-  for (const { 0: token, index } of text.matchAll(/\\.|["{}]/g))
-    if (token === '"') isInString = !isInString;
-    else if (isInString) continue;
-    else if (token === "{") depth++;
-    else if (token === "}" && --depth === 0) documents.push(text.slice(start, (start = index + 1)));
-  const isJson =
-    text.slice(start).trim() === "" && documents.every((each) => succeeds(() => JSON.parse(each)));
-  return isJson ? documents : undefined;
-}
-
-/** Splits the text into documents. The parser stops after the first document, and a skipped object would be pruned. */
-function splitYaml(text: string): string[] {
-  // kubectl ends the last line, which matters to a block scalar. Concatenated files have byte order marks inside.
-  return (text.endsWith("\n") ? text : `${text}\n`)
-    .replace(/^\ufeff/gm, "")
-    .replace(/^---[^\S\r\n]*(?=#|$)/gm, "--- ")
-    .split(/^(?=---\s)|^\.\.\.(?=\s)/m)
-    .flatMap((part) => (/^(---)?\s*\{/.test(part) ? part.split(/^(?=\{)(?<=\}\s*)/m) : part));
-}
-
-function flattenLists(value: unknown): unknown[] {
-  if (value === null) return [];
-  if (!isObject(value) || !String(value["kind"]).endsWith("List") || !("items" in value)) return [value];
-  // The API omits the type of the items in a list of one kind.
-  const kind = String(value["kind"]).slice(0, -"List".length) || undefined;
-  return [value["items"]]
-    .flat()
-    .map((item) =>
-      isObject(item) && !("kind" in item) ? { apiVersion: value["apiVersion"], kind, ...item } : item,
-    )
-    .flatMap(flattenLists);
 }
 
 function validateObject(value: unknown): KubeObject {
