@@ -62,7 +62,8 @@ export function EditTab({ subject }: { subject: Subject }): View | undefined {
   const edit = () => ({ base: parseSingleObject(draft!.base), edited: parseSingleObject(draft!.text) });
   async function save(): Promise<void> {
     const outcome = await saveOrDryRun(subject, edit(), review!.current);
-    if (outcome !== undefined) {
+    // Without a diff, the object already has the edit, as after a write whose response was lost.
+    if (outcome !== undefined && outcome.lines.length > 0) {
       setReview(outcome);
       throw new Error(strings.changedAgain);
     }
