@@ -164,7 +164,7 @@ export class Store implements TransactionState, WatchHistory {
   readonly #overrides: StoreParts;
   #checkpointer: Checkpointer | undefined;
   #closed = false;
-  /** While set, checkpoints are due as soon as they can free disk space. */
+  /** While set, values reuse the database's free pages, and checkpoints are due as soon as they can free disk space. */
   isDiskLow = false;
   /** Called before a read throws because of corruption, which the reader may be unable to handle. */
   onCorruption: ((error: Error) => void) | undefined;
@@ -285,6 +285,11 @@ export class Store implements TransactionState, WatchHistory {
   /** Includes compacted rows until `compactStep` has deleted them. */
   get historyBytes(): number {
     return this.#storedBytes - this.usage.dataBytes;
+  }
+
+  /** The free pages of the database, whose file never shrinks. */
+  get reusableBytes(): number {
+    return Number(this.#database.prepare("PRAGMA freelist_count").get()?.["freelist_count"]) * 4096;
   }
 
   get databaseBytes(): number {
@@ -764,7 +769,8 @@ export class Store implements TransactionState, WatchHistory {
     assert(this.#inBatch, "keys must be changed within a batch");
     const { key, modRevision: revision, createRevision: created, version, lease, value } = kv;
     const checksum = rowChecksum({ key, revision, create_revision: created, version, lease, value });
-    const place = this.#values?.reserve(value.length);
+    const reusesPages = this.isDiskLow && this.reusableBytes > value.length;
+    const place = reusesPages ? undefined : this.#values?.reserve(value.length);
     const [size, inlineValue] = place === undefined ? [null, value] : [value.length, emptyBytes];
     const { insertHistory } = this.#statements;
     const { lastInsertRowid } = insertHistory.run(

@@ -10,7 +10,7 @@ export interface Usage {
 /** What SQLite needs for a row, besides the key and the value. */
 export const rowOverheadBytes = 100;
 /** The caches of the API server and of the controllers keep the metadata of every object. */
-const objectMemoryBytes = 2048;
+const objectMemoryBytes = 3072;
 /** An object that the controllers read is in memory both serialized and parsed. */
 const parsedSizeFactor = 4;
 /** The kinds whose values can leave memory: Secrets, ConfigMaps and most custom resources. */

@@ -161,6 +161,22 @@ test("on a nearly full disk, a compaction frees its value files without further 
   await world.until(() => replica.store.databaseBytes < sizeBytes - 60_000, "free space", 5000);
 });
 
+test("the pages that deletions have freed in the database count as free space, and are used", async () => {
+  const capacity = { ...large };
+  const { world, put, remove } = await startCluster(capacity);
+  const { replica } = world.node(0);
+  for (let count = 0; count < 3; count++) await put(0, "/inline", mebibyte);
+  capacity.freeBytes = 31 * mebibyte;
+  await world.run(1000);
+  await assert.rejects(put(0, "/a", 3000), /disk is full/);
+  await remove(0, "/inline");
+  await world.during(replica.compact(replica.store.revision));
+  await world.run(1500);
+  const { databaseBytes } = replica.store;
+  await put(0, "/a", 3000);
+  assert.equal(replica.store.databaseBytes, databaseBytes);
+});
+
 test("the measured sizes equal those of a reopened store, after any writes, compactions and rollbacks", () => {
   const step = fc.record({
     action: fc.constantFrom("put", "put", "put", "delete", "compact", "fail"),

@@ -66,8 +66,11 @@ export class Quota {
     this.#sampledStoredBytes = store.storedBytes;
     const capacity = config.measureHost?.();
     if (capacity === undefined) return;
-    this.setCapacity(config.memberId, capacity);
     store.isDiskLow = capacity.freeBytes < lowDiskBytes;
+    // The database's free pages count too, as long as the WAL and the log have space.
+    const canReuse = store.isDiskLow && capacity.freeBytes >= fullDiskBytes / 2;
+    const freeBytes = capacity.freeBytes + (canReuse ? store.reusableBytes : 0);
+    this.setCapacity(config.memberId, { ...capacity, freeBytes });
   }
 
   setCapacity(id: string, capacity: HostCapacity): void {
