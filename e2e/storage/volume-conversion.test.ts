@@ -107,6 +107,16 @@ test("a directory that exceeds its size is converted only after an expansion", {
   await assertIntact("image");
 });
 
+test(
+  "a directory with more files than its image would hold is refused before its pods stop",
+  { skip },
+  async (t) => {
+    const { store, disk } = await setUp(t, { enforcement: "none" });
+    await must("sh", ["-ec", 'cd "$0"; seq 16384 | xargs touch', join(disk, "a/data")]);
+    await assert.rejects(store.checkConversion("a"), /has 16386 files, .* expand the PVC first/);
+  },
+);
+
 for (const [stage, program, survivor] of [
   ["formatting", "mkfs.ext4", "data"],
   ["copying", "bash", "data"],

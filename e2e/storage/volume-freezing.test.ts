@@ -1,7 +1,7 @@
-/** Tests that no failure during a snapshot leaves the volume's file system frozen. */
+/** Tests that a snapshot always ends its own freeze of the volume's file system, and never another. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync } from "node:fs";
+import { mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, test } from "node:test";
 import type { TestContext } from "node:test";
@@ -20,31 +20,43 @@ import { removeWithMounts, waitForLoopDevices } from "./loop-mounts.ts";
 
 const skip = skipUnlessRoot || (!findExecutable("mkfs.ext4") && needs.debianPackages);
 
-/** Starts a snapshot whose copy never ends. As if its process had died, the store learns nothing until `fail` is called. */
-async function freeze(t: TestContext) {
+/** Opens the volume "source". `copy` replaces the command that copies it. */
+async function setUp(t: TestContext, copy: Tools["run"] = hostTools.run) {
   const dataDir = mkdtempSync("/var/lib/volume-freezing-");
   const cleanup = new AsyncDisposableStack();
   t.after(() => cleanup.disposeAsync());
   cleanup.defer(() => removeWithMounts(dataDir));
-  const [requested, result] = [Promise.withResolvers<string[]>(), Promise.withResolvers<string>()];
-  const tools: Tools = {
-    ...hostTools,
-    run(argv, options) {
-      if (!argv.includes("cp")) return hostTools.run(argv, options);
-      requested.resolve([options!.lock!, ...argv.slice(0, argv.indexOf("cp"))]);
-      return result.promise;
-    },
-  };
   const store = new VolumeStore({
     directory: join(dataDir, "storage"),
     clock: systemClock,
     logger: silentLogger,
-    tools,
+    tools: {
+      ...hostTools,
+      run: (argv, options) => (argv.includes("cp") ? copy : hostTools.run)(argv, options),
+    },
   });
   await store.start();
   const placement = { enforcement: "image", fsType: "ext4", overcommit: 2 } as const;
-  await store.create({ id: "source", owner: "a/b", placement, sizeBytes: 16 * mebibyte, isBlock: false });
+  const volume = { owner: "a/b", placement, sizeBytes: 16 * mebibyte, isBlock: false };
+  await store.create({ ...volume, id: "source" });
   const path = await store.open("source", false, []);
+  async function isThawed(): Promise<boolean> {
+    // Freezing fails if the file system is already frozen.
+    if ((await run("fsfreeze", ["--freeze", path])).code !== 0) return false;
+    await must("fsfreeze", ["--unfreeze", path]);
+    return true;
+  }
+  return { dataDir, cleanup, store, volume, path, isThawed };
+}
+
+/** Starts a snapshot whose copy never ends. As if its process had died, the store learns nothing until `fail` is called. */
+async function freeze(t: TestContext, { isFrozenByUser = false } = {}) {
+  const [requested, result] = [Promise.withResolvers<string[]>(), Promise.withResolvers<string>()];
+  const { dataDir, cleanup, store, path, isThawed } = await setUp(t, (argv, options) => {
+    requested.resolve([options!.lock!, ...argv.slice(0, argv.indexOf("cp"))]);
+    return result.promise;
+  });
+  if (isFrozenByUser) await must("fsfreeze", ["--freeze", path]);
   const snapshot = store.snapshot({ id: "snapshot", owner: "a/b", source: "source" });
   const argv = ["--no-fork", ...(await requested.promise), "sh", "-c", "echo $$; exec sleep 300"];
   const shell = await startProcess("flock", argv, { detached: true });
@@ -57,12 +69,6 @@ async function freeze(t: TestContext) {
   cleanup.defer(() => kill("SIGKILL"));
   const copyPid = Number(String(await once(shell.stdout, "data")));
   shell.stderr.destroy();
-  async function isThawed(): Promise<boolean> {
-    // Freezing fails if the file system is already frozen.
-    if ((await run("fsfreeze", ["--freeze", path])).code !== 0) return false;
-    await must("fsfreeze", ["--unfreeze", path]);
-    return true;
-  }
   assert.ok(!(await isThawed()));
   return { dataDir, snapshot, copyPid, kill, isThawed, fail: result.reject };
 }
@@ -112,4 +118,36 @@ describe("a frozen volume is thawed", { skip }, () => {
     for (const id of ["source", "snapshot"]) await restarted.close(id);
     assert.equal(await restarted.inspect("snapshot"), null);
   });
+});
+
+describe("another process's freeze", { skip }, () => {
+  test("is used for a copy, and outlasts it", async (t) => {
+    const { store, volume, path, isThawed } = await setUp(t);
+    writeFileSync(join(path, "file"), "content");
+    await must("fsfreeze", ["--freeze", path]);
+    await store.create({ ...volume, id: "clone", source: "source" });
+    assert.ok(!(await isThawed()));
+    assert.equal(readFileSync(join(await store.open("clone", false, []), "file"), "utf8"), "content");
+  });
+
+  test("outlasts the cleanup after a crash", async (t) => {
+    const { dataDir, kill, fail, snapshot, isThawed } = await freeze(t, { isFrozenByUser: true });
+    await kill("SIGKILL");
+    await thawVolumes(dataDir);
+    fail(new Error("killed"));
+    await assert.rejects(snapshot, /killed/);
+    assert.ok(!(await isThawed()));
+  });
+});
+
+test("a snapshot fails if another process thaws the volume during the copy", { skip }, async (t) => {
+  const write = 'fsfreeze --unfreeze "$0"; date >"$0/file"; sync --file-system "$0"';
+  const { store, path, isThawed } = await setUp(t, (argv, options): Promise<string> =>
+    hostTools.run([...argv.slice(0, argv.indexOf("cp")), "sh", "-ec", write, path], options),
+  );
+  await assert.rejects(
+    store.snapshot({ id: "snapshot", owner: "a/b", source: "source" }),
+    /another process thawed/,
+  );
+  assert.ok(await isThawed());
 });

@@ -10,8 +10,10 @@ import { systemClock } from "#lib/async/system-clock.ts";
 import { shutDownImage } from "#lab/disk-shutdown.ts";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import { VolumeStore } from "#storage/local/node/store.ts";
+import { hostTools } from "#storage/local/node/tools.ts";
+import type { Tools } from "#storage/local/node/tools.ts";
 import type { NewVolume, Placement } from "#storage/local/plan/calls.ts";
-import { mebibyte } from "#storage/local/plan/placement.ts";
+import { bytesPerFile, mebibyte } from "#storage/local/plan/placement.ts";
 import { must, run, skipUnlessRoot } from "../harness/harness.ts";
 import { removeWithMounts, waitForLoopDevices } from "./loop-mounts.ts";
 
@@ -21,11 +23,12 @@ const skip = skipUnlessRoot || (!["mkfs.ext4", "mkfs.xfs"].every(findExecutable)
 async function setUp(t: TestContext, hostType: Placement["fsType"], hostSize: string) {
   const top = fs.mkdtempSync("/var/lib/volume-images-");
   const disk = join(top, "disk");
-  const start = async () => {
+  const start = async (tools = hostTools) => {
     const started = new VolumeStore({
       directory: join(top, "storage"),
       clock: systemClock,
       logger: silentLogger,
+      tools,
     });
     await started.start();
     return started;
@@ -87,7 +90,8 @@ function overwrite(directory: string, mebibytes: number): Promise<string> {
 describe("volume images", { skip }, () => {
   for (const [fsType, ...sizes] of [
     ["ext4", 4, 5, 100],
-    ["ext4", 30, 2048],
+    ["ext4", 16, 520, 2048],
+    ["ext4", 118, 124],
     ["ext4", 500, 501],
     ["ext4", 8192, 20_480],
     ["xfs", 300, 301, 8192],
@@ -101,6 +105,8 @@ describe("volume images", { skip }, () => {
         const data = await store.open("one", false, []);
         const free = freeBytes(data) / mebibyte;
         assert.ok(free >= size && free < size * 1.05 + 1, `${free} MiB for ${size}`);
+        const { ffree } = fs.statfsSync(data);
+        assert.ok(ffree + 12 >= (size * mebibyte) / bytesPerFile, `${ffree} inodes for ${size}`);
         await must("fallocate", ["-l", `${size}M`, join(data, "file")]);
         fs.rmSync(join(data, "file"));
         await release("one");
@@ -266,6 +272,35 @@ for (const parameters of [{ overcommit: 10 }, { enforcement: "none" }] as const)
     await assert.rejects(store.snapshot({ id: "snap", owner: "snap", source: "one" }), /has only/);
     await assert.rejects(create("clone", sizeBytes / mebibyte, parameters, { source: "one" }), /has only/);
   });
+
+for (const isBlock of [false, true])
+  test(
+    `a ${isBlock ? "block image" : "directory"} that changes during a copy yields no snapshot or clone`,
+    { skip },
+    async (t) => {
+      const { store, start, create, placement } = await setUp(t, "ext4", "64M");
+      const parameters = { overcommit: 2, ...(!isBlock && ({ enforcement: "none" } as const)) };
+      await create("one", 4, parameters, { isBlock });
+      const path = await store.open("one", isBlock, []);
+      const run: Tools["run"] = async (argv, options) => {
+        const output = await hostTools.run(argv, options);
+        if (argv.includes("cp") || argv.includes("copy"))
+          fs.writeFileSync(isBlock ? path : join(path, "file"), "new");
+        return output;
+      };
+      const busy = await start({ ...hostTools, run });
+      const request = { id: "copy", owner: "copy", source: "one" };
+      const clone = {
+        ...request,
+        isBlock,
+        sizeBytes: 4 * mebibyte,
+        placement: { ...placement, ...parameters },
+      };
+      await assert.rejects(busy.snapshot(request), /PVC one was written to during the copy/);
+      await assert.rejects(busy.create(clone), /PVC one was written to during the copy/);
+      await store.snapshot(request);
+    },
+  );
 
 test("a reflink copy needs no free space for its data", { skip }, async (t) => {
   const { store, create, disk } = await setUp(t, "xfs", "300M");

@@ -11,6 +11,8 @@ export interface VolumeBackend {
   usedBytes(volume: Volume): Promise<number>;
   /** Returns the space that is needed to copy the volume. */
   snapshotBytes(volume: Volume): Promise<number>;
+  /** Returns a text that differs after any write to a directory or an image. */
+  changeStamp(volume: Volume): Promise<string>;
   /** Returns the current size of the image or logical volume. */
   diskBytes?(volume: Volume): Promise<number>;
   /**

@@ -8,8 +8,8 @@ import { flushPath } from "#lib/host/flush.ts";
 import { formatVolumeSize, volumeSize } from "../plan/placement.ts";
 import { reservableBytes } from "./allocation.ts";
 import type { StorageContext } from "./allocation.ts";
-import { copyDirectory } from "./directories.ts";
-import { estimatedDiskBytes } from "./disk-sizes.ts";
+import { copyDirectory, measureDirectory } from "./directories.ts";
+import { estimatedDiskBytes, ext4MaxFiles } from "./disk-sizes.ts";
 import { workMountPointOf } from "./disks.ts";
 import { holeBytes, imageOf, preallocate } from "./image-files.ts";
 import type { Volume } from "./volume-records.ts";
@@ -34,6 +34,11 @@ export async function conversionBytes(context: StorageContext, volume: Volume): 
         `the volume holds ${format(usedBytes)}, but its size is ${format(sizeBytes)}; expand the PVC first`,
       );
   }
+  const files = enforcement === "lvm" ? 0 : await measureDirectory(context.tools, volume, "--inodes");
+  if (files > ext4MaxFiles(sizeBytes))
+    throw new Error(
+      `the volume has ${files} files, but an image of its size holds ${ext4MaxFiles(sizeBytes)}; expand the PVC first`,
+    );
   return (await backend.diskBytes?.(volume)) ?? estimatedDiskBytes(sizeBytes, "ext4");
 }
 

@@ -26,7 +26,9 @@ const copyTree = `set -o pipefail
 tar --create --directory="$1" --one-file-system --sparse --xattrs --acls --numeric-owner --format=pax . |
   tar --extract --directory="$2" --same-permissions --same-owner --xattrs --xattrs-include='*' --acls --numeric-owner`;
 /** du exits with 1 if a pod deletes a file meanwhile, so the script fails only if du prints no total. */
-const measureTree = `du --summarize --one-file-system --block-size=1 "$1" | grep .`;
+const measureTree = `du --summarize --one-file-system "$@" | grep .`;
+/** A file that vanishes meanwhile changes the checksum too. */
+const stampTree = `find "$1" -xdev -printf '%i %s %C@\\n' | sha256sum`;
 
 export function createDirectoryBackend(tools: Tools, loadQuotas: () => Promise<Quotas>): VolumeBackend {
   async function limit({ directory, projectId }: Volume, sizeBytes: number): Promise<void> {
@@ -43,8 +45,10 @@ export function createDirectoryBackend(tools: Tools, loadQuotas: () => Promise<Q
 
     async snapshotBytes(volume) {
       if (volume.projectId !== undefined) return usedBytes(volume);
-      return parseInt(await tools.run(["sh", "-c", measureTree, "du", dataPathOf(volume)], { isLong: true }));
+      return measureDirectory(tools, volume, "--block-size=1");
     },
+
+    changeStamp: (volume) => tools.run(["sh", "-c", stampTree, "find", dataPathOf(volume)], { isLong: true }),
 
     async create(volume, source) {
       const data = dataPathOf(volume);
@@ -73,6 +77,16 @@ export function createDirectoryBackend(tools: Tools, loadQuotas: () => Promise<Q
         await limit(volume, 0);
     },
   };
+}
+
+export async function measureDirectory(
+  tools: Tools,
+  volume: Volume,
+  unit: "--block-size=1" | "--inodes",
+): Promise<number> {
+  return parseInt(
+    await tools.run(["sh", "-c", measureTree, "du", unit, dataPathOf(volume)], { isLong: true }),
+  );
 }
 
 /** Copies the files durably, with their metadata, under the lock of `volume`. */

@@ -3,11 +3,21 @@
  * Does no I/O.
  */
 import type { Placement } from "../plan/calls.ts";
-import { mebibyte } from "../plan/placement.ts";
+import { bytesPerFile, mebibyte } from "../plan/placement.ts";
 
 type FsType = Placement["fsType"];
 
 const stepBytes = 128 * 1024;
+const ext4 = {
+  groupBytes: 128 * mebibyte,
+  inodeBytes: 256,
+  /** The file system's own inodes, and that of the directory for the pods. */
+  reservedInodes: 12,
+  minJournalBytes: 4 * mebibyte,
+  /** mkfs.ext4 drops a last block group that hardly holds its own metadata, and gives its inodes to the others. */
+  minGroupBytes: 6 * mebibyte,
+};
+const inodesPerGroup = ext4.groupBytes / bytesPerFile;
 
 /** Adds space for the directories and extent trees that come with this much data. */
 export function withMetadata(dataBytes: number): number {
@@ -53,8 +63,27 @@ export function usableBytes(
 /** The disk size to try first. */
 export function firstDiskBytes(sizeBytes: number, fsType: FsType | undefined): number {
   if (fsType !== "ext4") return sizeBytes;
-  // mkfs.ext4 omits the journal below 8 MiB. From 512 MiB it makes far fewer inodes, so a step across that size overshoots.
-  return Math.max(sizeBytes, (sizeBytes > 452 * mebibyte ? 512 : 8) * mebibyte);
+  return sizeBytes + ext4.minJournalBytes + inodesFor(sizeBytes) * ext4.inodeBytes;
+}
+
+/**
+ * Each block group that resize2fs adds gets as many inodes as the first, so even a partial group has the inodes of a
+ * whole one. The defaults of mkfs.ext4 would vary with the size and the host.
+ */
+export function ext4Arguments(path: string, diskBytes: number): string[] {
+  const restBytes = diskBytes % ext4.groupBytes;
+  const usedBytes = restBytes < ext4.minGroupBytes ? diskBytes - restBytes : diskBytes;
+  const inodes = Math.min(inodesFor(usedBytes), 2 ** 32 - 1);
+  return ["-I", String(ext4.inodeBytes), "-N", String(inodes), path, `${usedBytes / 1024}k`];
+}
+
+/** A lower bound of the files and directories that a new ext4 volume holds. */
+export function ext4MaxFiles(sizeBytes: number): number {
+  return inodesFor(sizeBytes) - ext4.reservedInodes;
+}
+
+function inodesFor(bytes: number): number {
+  return Math.ceil(bytes / ext4.groupBytes) * inodesPerGroup;
 }
 
 /** The disk size to try next, or undefined if `capacityBytes` is enough for `sizeBytes` of data. */

@@ -2,14 +2,15 @@
  * The backend for local PersistentVolumes that are block devices ("disks"): loop-mounted image files or LVM volumes. It
  * manages the file system on the disk, unless the volume is in block mode.
  */
-import { chmod, mkdir, readFile, rmdir, statfs } from "node:fs/promises";
+import { existsSync } from "node:fs";
+import { chmod, mkdir, readFile, rm, rmdir, stat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { errorMessage, hasCode, ignoreErrorCodes } from "#lib/base/errors.ts";
 import { waitUntil } from "#lib/async/wait.ts";
 import { isMountPoint } from "#node/volumes/mounts.ts";
 import type { Placement } from "../plan/calls.ts";
 import type { VolumeBackend } from "./backend.ts";
-import { firstDiskBytes, nextDiskBytes, usableBytes } from "./disk-sizes.ts";
+import { ext4Arguments, firstDiskBytes, nextDiskBytes, usableBytes } from "./disk-sizes.ts";
 import type { Volume } from "./volume-records.ts";
 import { flushCommand } from "./tools.ts";
 import type { Tools } from "./tools.ts";
@@ -54,12 +55,19 @@ const dataName = "data";
 /**
  * Thaws the file system even if the node process is killed during the copy. dash skips the EXIT trap after any untrapped
  * signal, such as the SIGPIPE from reporting a killed copy to a dead node process.
+ *
+ * If someone else has frozen the file system, as a backup tool's hook does, the copy uses that freeze and leaves it.
+ * Anyone can end either freeze early, so the copy counts only if the image has not changed.
  */
-const freezeScript = `point=$1; shift; signals="HUP INT QUIT TERM"
+const freezeScript = `point=$1; mark=$2; image=$3; shift 3; signals="HUP INT QUIT TERM"
 trap '' PIPE
 trap 'trap "" $signals; exit 1' $signals
-trap 'trap "" $signals; fsfreeze --unfreeze "$point"' EXIT
-fsfreeze --freeze "$point" && "$@"`;
+trap 'trap "" $signals; [ ! -e "$mark" ] || { fsfreeze --unfreeze "$point"; rm -f "$mark"; }' EXIT
+true >"$mark" || exit
+fsfreeze --freeze "$point" || { rm "$mark" && sync --file-system "$point"; } || exit
+before=$(stat --format=%y "$image") && "$@" || exit
+[ "$(stat --format=%y "$image")" = "$before" ] && exit
+echo "another process thawed the file system during the copy" >&2; exit 1`;
 const sysResourceBit = 1n << 24n;
 /** The exit codes of e2fsck for errors that it has corrected. */
 const repairedExitCodes = [1, 2, 3];
@@ -103,6 +111,11 @@ export function createDiskBackend(tools: Tools, medium: DiskMedium): VolumeBacke
     diskBytes: (volume) => medium.diskBytes(volume),
     recover: (volume) => fileSystems.recover(volume),
     check: (volume, isForced) => fileSystems.check(volume, isForced),
+
+    async changeStamp(volume) {
+      await fileSystems.flush(volume);
+      return String((await stat(medium.location(volume), { bigint: true })).mtimeNs);
+    },
 
     async create(volume, source) {
       const { fsType, sizeBytes } = volume;
@@ -219,7 +232,8 @@ class FileSystems {
     const device = await this.#medium.deviceInUse(source);
     if (device !== undefined && !source.isBlock)
       return this.#whileMounted(source, async (mountPoint) => {
-        await this.run(source, ["sh", "-c", freezeScript, "copy", mountPoint, ...argv]).finally(() =>
+        const paths = [mountPoint, freezeMarkOf(source), this.#medium.location(source)];
+        await this.run(source, ["sh", "-c", freezeScript, "copy", ...paths, ...argv]).finally(() =>
           this.recover(source),
         );
       });
@@ -251,8 +265,12 @@ class FileSystems {
   /** Resolves with the space that is available for files. */
   async format(volume: Volume, fsType: Placement["fsType"]): Promise<number> {
     // The defaults cannot be mounted from a device with 4096-byte sectors: 512 for xfs, and 1024 for a small ext4.
-    const flags = fsType === "xfs" ? ["-f", "-s", "size=4096"] : ["-F", "-m", "0", "-b", "4096"];
-    await this.run(volume, [`mkfs.${fsType}`, "-q", ...flags, this.#medium.path(volume)]);
+    const path = this.#medium.path(volume);
+    const args =
+      fsType === "xfs"
+        ? ["-f", "-s", "size=4096", path]
+        : ["-F", "-m", "0", "-b", "4096", ...ext4Arguments(path, await this.#medium.diskBytes(volume))];
+    await this.run(volume, [`mkfs.${fsType}`, "-q", ...args]);
     return this.#whileMounted(volume, async (mountPoint) => {
       await mkdir(join(mountPoint, dataName));
       await chmod(join(mountPoint, dataName), 0o777);
@@ -282,11 +300,18 @@ class FileSystems {
   }
 }
 
-/** Does not wait for a copy that has outlived its node process, because that copy is discarded. */
+/** Undoes only Trivet's own freeze. Does not wait for a copy that has outlived its node process, because that copy is discarded. */
 export async function thaw(tools: Tools, volume: Volume): Promise<void> {
+  if (!existsSync(freezeMarkOf(volume))) return;
   // fsfreeze exits with 1 if nothing was frozen.
   if (await hasMount(workMountPointOf(volume)))
     await tools.run(["fsfreeze", "--unfreeze", workMountPointOf(volume)], { okExitCodes: [1] });
+  await rm(freezeMarkOf(volume), { force: true });
+}
+
+/** Exists while Trivet may have frozen the file system. */
+function freezeMarkOf({ directory }: Volume): string {
+  return join(directory, "frozen");
 }
 
 /** An xfs that has shut down fails with EIO, and must still be unmounted. */

@@ -170,7 +170,7 @@ export class VolumeStore {
 
   create(request: NewVolume, state: InitialState = "ready"): Promise<VolumeInfo> {
     const { id, owner, accessModes, placement, isBlock } = request;
-    return this.#createVolume(id, request.source, state, async (source) => {
+    return this.#createVolume(id, { sourceId: request.source, state }, async (source) => {
       const format = await chooseVolumeFormat(this.#context, request, source);
       const sizeBytes = volumeSize(request.sizeBytes, format.fsType);
       if (source !== undefined && source.isBlock !== isBlock)
@@ -203,11 +203,12 @@ export class VolumeStore {
     });
   }
 
+  /** A draft is also made of a volume that changes meanwhile, so its reader must check `hasAtomicSnapshots`. */
   snapshot(
     { id, owner, source: sourceId }: RequestOf<"snapshot">,
     state: InitialState = "ready",
   ): Promise<VolumeInfo> {
-    return this.#createVolume(id, sourceId, state, async (found) => {
+    return this.#createVolume(id, { sourceId, state, mayBeTorn: state === "creating" }, async (found) => {
       const source = await removeLeftover(this.#context, found!);
       const { id: _, directory, projectId: __, drbdMinor: ___, enforcement, ...record } = source;
       this.#context.copyBytes.set(id, await this.#requireSpaceToCopy(source, placementOfVolume(source)));
@@ -220,9 +221,10 @@ export class VolumeStore {
     });
   }
 
-  /** Returns whether a snapshot of a disk in use has one point in time. An image in block mode cannot be frozen. */
+  /** Returns whether a copy of a volume in use has one point in time. A directory or a block image cannot be frozen. */
   async hasAtomicSnapshots(volume: Volume): Promise<boolean> {
-    if (!volume.isBlock || volume.enforcement !== "image") return true;
+    if (volume.enforcement !== "image") return volume.enforcement === "lvm";
+    if (!volume.isBlock) return true;
     return (await this.#options.replication?.snapshotLayerOf(volume)) !== undefined;
   }
 
@@ -389,14 +391,23 @@ export class VolumeStore {
    */
   #createVolume(
     id: string,
-    sourceId: string | undefined,
-    state: InitialState,
+    {
+      sourceId,
+      state,
+      mayBeTorn,
+    }: { sourceId: string | undefined; state: InitialState; mayBeTorn?: boolean },
     reserve: (source: Volume | undefined) => Promise<Volume>,
   ): Promise<VolumeInfo> {
     const work = async (source?: Volume): Promise<VolumeInfo> => {
       try {
         const reserved = await this.#locks.runExclusive(capacityLock, () => reserve(source));
+        const stamp = async () => source && !mayBeTorn && this.#changeStamp(source);
+        const before = await stamp();
         await this.#backend(reserved).create(reserved, source);
+        if ((await stamp()) !== before)
+          throw new Error(
+            `PVC ${source?.owner} was written to during the copy, and its type of volume cannot be frozen: pause its writes, or stop its pods`,
+          );
         if (source !== undefined && this.#records.isMarked(source.id, "failed"))
           await this.#records.mark(id, "failed");
         const volume = reserved.isSnapshot ? reserved : await this.#finishGrowing(reserved);
@@ -419,6 +430,12 @@ export class VolumeStore {
       await this.get(sourceId);
       return this.#locks.runExclusive(sourceId, async () => work(await this.get(sourceId)));
     });
+  }
+
+  /** Returns undefined if writes cannot tear a copy of the volume, whose lock the caller holds. */
+  async #changeStamp(volume: Volume): Promise<string | undefined> {
+    const isExposed = (await isOpen(volume)) && !(await this.hasAtomicSnapshots(volume));
+    return isExposed ? this.#backend(volume).changeStamp(volume) : undefined;
   }
 
   #add(id: string, location: string, record: Omit<VolumeRecord, "state" | "createdMs">): Promise<Volume> {

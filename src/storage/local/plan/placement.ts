@@ -7,6 +7,8 @@ import { formatQuantity } from "#kube/kinds/quantity.ts";
 import type { Placement } from "./calls.ts";
 
 export const mebibyte = 1024 * 1024;
+/** A new volume of any type and size holds at least one file for this much of its size. */
+export const bytesPerFile = 8192;
 const csiFsTypeParameter = "csi.storage.k8s.io/fstype";
 const knownParameters = [
   "directory",
