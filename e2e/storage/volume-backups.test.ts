@@ -195,6 +195,10 @@ describe("volume backups", { skip }, () => {
       ),
     );
     assert.equal((await trivet(0, "backups", "list")).match(/^scheduled-/gm)?.length, 2);
+    assert.match(
+      await trivet(1, "backups", "verify", "latest", `--passphrase-file=${files}/right`),
+      /the backup lacks volume default\/data-db-0 and 1 more/,
+    );
     const logs = globSync("/var/lib/trivet-lab/logs/*")
       .map((file) => readFileSync(file, "utf8"))
       .join("");

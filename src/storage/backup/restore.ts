@@ -9,6 +9,8 @@ import { formatMebibytes } from "#lib/async/progress.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { Client } from "#kube/client/types.ts";
 import { keyOf } from "#control-plane/controllers/controller.ts";
+import type { VolumeInfo } from "#storage/local/plan/calls.ts";
+import { transferUnmeasured } from "./archive-size.ts";
 import { bindRestoredVolume, checkNewClaim } from "./binding.ts";
 import { readRestoreView } from "./cluster-view.ts";
 import { localParametersOf } from "./plan/parameters.ts";
@@ -72,18 +74,22 @@ async function restoreVolume(
   const { saved, target, storageClass, sizeBytes, node } = step;
   const id = `pvc-${randomUUID()}`;
   await checkNewClaim(client, step);
-  const info = await importVolume(
-    kubeletPeer(dataDir, node),
-    {
-      id,
-      owner: target,
-      accessModes: step.claim?.spec.accessModes ?? saved.accessModes,
-      parameters: localParametersOf(storageClass, step.shouldReplicate),
-      sizeBytes,
-      isBlock: saved.isBlock,
-    },
-    withProgress(repository.load(saved), report, saved.dataBytes),
-  );
+  const transfer = (bytes: number): Promise<VolumeInfo> =>
+    importVolume(
+      kubeletPeer(dataDir, node),
+      {
+        id,
+        owner: target,
+        accessModes: step.claim?.spec.accessModes ?? saved.accessModes,
+        parameters: localParametersOf(storageClass, step.shouldReplicate),
+        sizeBytes: bytes,
+        isBlock: saved.isBlock,
+      },
+      load(),
+    );
+  const load = () => withProgress(repository.load(saved), report, saved.dataBytes);
+  const isMeasured = saved.isBlock || saved.minVolumeBytes !== undefined;
+  const info = await (isMeasured ? transfer(sizeBytes) : transferUnmeasured(transfer, load, sizeBytes));
   await bindRestoredVolume(client, step, { id, info }, report).catch((cause: unknown) => {
     throw new Error(
       `${errorMessage(cause)}; the restored data is in volume ${keyOf(node)}/${id}: see "trivet volumes"`,

@@ -9,7 +9,7 @@ import type { ManifestName } from "#ops/backup/names.ts";
 import { readPolicy } from "#ops/backup/policy-client.ts";
 import { readPassphrase } from "#ops/backup/settings.ts";
 import { findManifest, readManifest } from "./manifest-files.ts";
-import { describeOmission } from "./plan/manifest.ts";
+import { describeFailures, describeOmission } from "./plan/manifest.ts";
 import type { Manifest } from "./plan/manifest.ts";
 import { withProgress } from "./progress.ts";
 import { repositoryLocation, withRepository } from "./restic/open.ts";
@@ -30,26 +30,29 @@ export async function openVolumeBackup(selector: string, flags: BackupLocationFl
   throw new Error(`${backup.name} has no volume data: choose a backup that was taken with --volumes`);
 }
 
-/** Reads all of the backup's volume data, as a restore would. */
+/** Reads all of the backup's volume data, as a restore would. Rejects if the backup lacks a volume that it should have. */
 export async function verifyVolumeData(
   { progress }: OperationContext,
   backup: LocatedBackup,
   flags: BackupLocationFlags,
 ): Promise<void> {
   const opened = await tryOpen(backup, flags);
-  if (opened === undefined) return;
+  if (opened === undefined) return progress.line("  the backup has no volume data");
+  const { manifest } = opened;
+  for (const each of manifest.omitted) progress.line(`  ${describeOmission(each)}`);
   await withRepository(
     { ...opened, report: (text) => progress.line(`  ${text}`) },
     "read",
     async (repository) => {
-      for (const saved of opened.manifest.volumes)
+      for (const saved of manifest.volumes)
         await progress.step(`volume ${saved.name}`, async (report) => {
           for await (const _ of withProgress(repository.load(saved), report, saved.dataBytes));
           return `${formatMebibytes(saved.dataBytes)}, integrity verified`;
         });
     },
   );
-  for (const each of opened.manifest.omitted) progress.line(`  ${describeOmission(each)}`);
+  const failure = describeFailures(manifest);
+  if (failure !== undefined) throw new Error(failure);
 }
 
 /** The backup's file must have been deleted. */

@@ -8,9 +8,16 @@ import { requirePassphrase } from "#ops/backup/policy.ts";
 import type { BackupJob, BackupResult } from "#ops/backup/take.ts";
 import { exposesKeys } from "#ops/backup/exposure.ts";
 import { takeBackup } from "#ops/backup/take.ts";
+import { withVolumeSize } from "./archive-size.ts";
 import { readClusterObjects } from "./cluster-view.ts";
 import { listManifests, manifestNameFor, readManifest, writeManifest } from "./manifest-files.ts";
-import { describeLiveCopy, describeOmission, failuresOf, withEntry } from "./plan/manifest.ts";
+import {
+  describeFailures,
+  describeLiveCopy,
+  describeOmission,
+  failuresOf,
+  withEntry,
+} from "./plan/manifest.ts";
 import type { Manifest, Omission, SavedVolume } from "./plan/manifest.ts";
 import { selectVolumes } from "./plan/selection.ts";
 import type { Source } from "./plan/selection.ts";
@@ -36,13 +43,10 @@ export async function takeBackupWithVolumes(
   if (job.volumes) {
     const passphrase = requirePassphrase(job);
     const target = { ...access, passphrase, ...(await manifestNameFor(backup, passphrase)) };
-    manifest = await withRepository(target, "write", (repository) => saveVolumes(repository, target));
+    manifest = await saveVolumes(target);
   }
   const failures = manifest ? failuresOf(manifest) : [];
-  const warnings = failures.slice(0, 1).map(({ name, reason }) => {
-    const others = failures.length > 1 ? ` and ${failures.length - 1} more` : "";
-    return `the backup lacks volume ${name}${others}: ${reason}`;
-  });
+  const warnings = [(manifest && describeFailures(manifest)) ?? []].flat();
   try {
     if (keep !== undefined)
       await expireBackups(
@@ -67,10 +71,7 @@ export async function takeBackupWithVolumes(
  * The manifest is written first and after each volume. An interrupted backup therefore says what it lacks, and the next
  * attempt, on any node, continues it.
  */
-async function saveVolumes(
-  repository: Repository,
-  target: RepositoryAccess & ManifestName,
-): Promise<Manifest> {
+async function saveVolumes(target: RepositoryAccess & ManifestName): Promise<Manifest> {
   const { dataDir, destination, passphrase, signal } = target;
   const storage = openStorage(destination, dataDir, signal);
   const isResumed = (await listManifests(storage)).some(({ file }) => file === target.file);
@@ -82,15 +83,17 @@ async function saveVolumes(
   );
   let manifest = [...unfinished, ...saved].reduce<Manifest>(withEntry, { volumes: [], omitted });
   await writeManifest(storage, target, passphrase, manifest);
-  // Fail before any volume is frozen if the repository is corrupt or stays locked.
-  await repository.waitUntilWritable();
-  for (const [index, source] of pending.entries()) {
-    const title = `volume ${index + 1} of ${pending.length}, ${source.description.name}`;
-    target.report(title);
-    const report = (progress: string): void => target.report(`${title}: ${progress}`);
-    manifest = withEntry(manifest, await saveVolume(repository, source, { ...target, report }));
-    await writeManifest(storage, target, passphrase, manifest);
-  }
+  await withRepository(target, "write", async (repository) => {
+    // Fail before any volume is frozen if the repository is corrupt or stays locked.
+    await repository.waitUntilWritable();
+    for (const [index, source] of pending.entries()) {
+      const title = `volume ${index + 1} of ${pending.length}, ${source.description.name}`;
+      target.report(title);
+      const report = (progress: string): void => target.report(`${title}: ${progress}`);
+      manifest = withEntry(manifest, await saveVolume(repository, source, { ...target, report }));
+      await writeManifest(storage, target, passphrase, manifest);
+    }
+  });
   return manifest;
 }
 
@@ -101,11 +104,14 @@ async function saveVolume(
 ): Promise<SavedVolume | Omission> {
   const { dataDir, backup, report, signal } = target;
   const { node, id, file, description } = source;
+  const size: Pick<SavedVolume, "minVolumeBytes"> = {};
+  const measured = (data: AsyncIterable<Uint8Array>) =>
+    description.isBlock ? data : withVolumeSize(data, (bytes) => (size.minVolumeBytes = bytes));
   try {
     const saved = await exportVolume(kubeletPeer(dataDir, node), { id, backup: backup.name }, (data) =>
-      repository.save(backup.name, file, withProgress(data, report)),
+      repository.save(backup.name, file, withProgress(measured(data), report)),
     );
-    return { ...description, ...saved };
+    return { ...description, ...saved, ...size };
   } catch (error) {
     signal?.throwIfAborted();
     if (!(error instanceof RepositoryLockedError)) return failureOf(source, errorMessage(error));

@@ -35,6 +35,8 @@ const savedVolumeSchema = v.object({
   ...descriptionSchema.entries,
   ...savedDataSchema.entries,
   isPointInTime: v.boolean(),
+  /** The size of a new volume that holds the files. Block volumes and the backups of earlier releases lack it. */
+  minVolumeBytes: v.exactOptional(v.number()),
 });
 export type SavedVolume = v.InferOutput<typeof savedVolumeSchema>;
 
@@ -64,6 +66,13 @@ export function withEntry({ volumes, omitted }: Manifest, entry: SavedVolume | O
 
 export function failuresOf({ omitted }: Manifest): Omission[] {
   return omitted.filter(({ isFailure }) => isFailure);
+}
+
+/** Returns undefined if the backup has every volume that it should have. */
+export function describeFailures(manifest: Manifest): string | undefined {
+  const [first, ...others] = failuresOf(manifest);
+  const more = others.length > 0 ? ` and ${others.length} more` : "";
+  return first && `the backup lacks volume ${first.name}${more}: ${first.reason}`;
 }
 
 export function describeOmission({ name, reason }: Omission): string {

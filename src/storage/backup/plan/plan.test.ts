@@ -50,12 +50,12 @@ const manifest: Manifest = {
 const local = { metadata: { name: "local", uid: "1" }, provisioner: driverName };
 
 /** Plans for an empty cluster, unless `view` adds objects. */
-function plan(flags: RestoreFlags, view: Partial<RestoreView> = {}): RestorePlan {
+function plan(flags: RestoreFlags, view: Partial<RestoreView> = {}, from = manifest): RestorePlan {
   const nodes = [node("cordoned", "True", { unschedulable: true }), node("new1"), node("new2")];
   const capacities = nodes.map((each) => ({ node: keyOf(each), className: "local", freeBytes: 1000 }));
   const empty = { claims: [], volumes: [], pods: [], dataStates: new Map() };
   return planRestore(
-    manifest,
+    from,
     { ...empty, nodes, capacities, classes: [local], ...view },
     parseRestoreRequest(flags),
   );
@@ -201,6 +201,23 @@ test("a converted volume stays replicated, unless a class is requested", () => {
   assert.equal(step?.shouldReplicate, false);
   const { metadata } = restoredVolume(step, claim("a"), "fresh", { sizeBytes: 100 } as VolumeInfo);
   assert.equal(metadata.annotations?.[primaryAnnotation], undefined);
+});
+
+test("a volume is enlarged if its files need that", () => {
+  const sizeFor = (minVolumeBytes: number) =>
+    plan({ pvc: "shop/a" }, {}, { volumes: [{ ...manifest.volumes[0]!, minVolumeBytes }], omitted: [] })
+      .steps[0]?.sizeBytes;
+  assert.deepEqual([50, 500, 5000].map(sizeFor), [100, 500, undefined]);
+});
+
+test("a PVC does not get the policy Delete back, because it may have been retained after the backup", () => {
+  const from = { volumes: [{ ...manifest.volumes[0]!, reclaimPolicy: "Delete" }], omitted: [] };
+  const policyFor = (flags: RestoreFlags) => {
+    const [step] = plan({ pvc: "shop/a", ...flags }, {}, from).steps;
+    const restored = restoredVolume(step!, claim("a"), "fresh", { sizeBytes: 100 } as VolumeInfo);
+    return (restored as PersistentVolume).spec.persistentVolumeReclaimPolicy;
+  };
+  assert.deepEqual([{}, { as: "shop/copy" }].map(policyFor), ["Retain", "Delete"]);
 });
 
 test("mistaken flags restore nothing", () => {

@@ -97,7 +97,12 @@ export function planRestore(manifest: Manifest, view: RestoreView, request: Rest
     if (requested !== undefined) for (const step of steps) placeOnRequestedNode(plan, view, step, requested);
     else for (const [home, group] of Map.groupBy(steps, homeOf)) placeGroup(plan, view, group, home);
   }
-  for (const { saved } of plan.steps) if (!saved.isPointInTime) plan.notes.push(describeLiveCopy(saved));
+  for (const step of plan.steps) {
+    const { saved, target } = step;
+    if (!saved.isPointInTime) plan.notes.push(describeLiveCopy(saved));
+    if ((saved.minVolumeBytes ?? 0) > saved.sizeBytes)
+      plan.notes.push(`${target}: is enlarged to ${describeSize(step)}, so that its files fit`);
+  }
   return plan;
 }
 
@@ -142,8 +147,8 @@ function planStep(
     return `there is no StorageClass "${className}" of ${driverName}: use --storage-class`;
   const sizeBytes = Math.max(
     saved.sizeBytes,
-    // A volume whose size was not enforced may have outgrown it.
-    saved.dataBytes,
+    // A volume may have outgrown a size that was not enforced, or have more files than a new one of its size holds.
+    saved.minVolumeBytes ?? saved.dataBytes,
     request.minSizeBytes,
     quantityValue((claim?.status.capacity ?? claim?.spec.resources?.requests)?.["storage"] ?? saved.request),
   );

@@ -27,7 +27,7 @@ export function restoredClaim({ saved, target, storageClass }: RestoreStep, volu
 
 /** The PersistentVolume gets the name in the PVC's immutable `volumeName`, which may differ from the volume's id. */
 export function restoredVolume(
-  { saved, volume: old, storageClass, shouldReplicate, node }: RestoreStep,
+  { saved, target, volume: old, storageClass, shouldReplicate, node }: RestoreStep,
   claim: PersistentVolumeClaim,
   id: string,
   info: VolumeInfo,
@@ -48,7 +48,9 @@ export function restoredVolume(
       ...spec,
       ...volumeSourceOf(node, id, info),
       storageClassName: storageClassOf(claim),
-      persistentVolumeReclaimPolicy: old?.spec.persistentVolumeReclaimPolicy ?? saved.reclaimPolicy,
+      // The original may have been retained after the backup. A copy under another name is a new volume.
+      persistentVolumeReclaimPolicy:
+        old?.spec.persistentVolumeReclaimPolicy ?? (target === saved.name ? "Retain" : saved.reclaimPolicy),
     },
   };
 }
