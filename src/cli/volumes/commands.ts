@@ -56,8 +56,12 @@ function addReplicationCommands(volumes: Command, context: CommandContext): void
     .option("--yes", "do not ask for confirmation")
     .addOption(progressTimeout())
     .action(async (name, flags) => (await actions()).resolve(context, name, flags));
-  declare("promote", "continue with a stale copy after the last current copy was lost; loses writes")
-    .option("--node <node>", "the node with the stale copy, if there are several")
+  declare(
+    "promote",
+    "continue with a stale copy, which loses writes, or with the other of two differing copies",
+  )
+    .option("--node <node>", "the node with the copy; optional if there is one stale copy")
     .option("--yes", "do not ask for confirmation")
+    .addOption(progressTimeout())
     .action(async (name, flags) => (await actions()).promote(context, name, flags));
 }

@@ -6,10 +6,12 @@ import type { ClaimedVolume, ProgressOptions } from "#storage/replication/admin/
 import {
   requestComparison,
   resolveDifference,
+  switchToDifferingCopy,
   waitForComparison,
 } from "#storage/replication/admin/compare.ts";
 import { requestMove } from "#storage/replication/admin/move.ts";
 import { promoteStaleCopy } from "#storage/replication/admin/promote.ts";
+import type { Promotion } from "#storage/replication/admin/promotion-plan.ts";
 import { checkConversion, convertToFirstCopy } from "#storage/replication/admin/replicate.ts";
 import { convertToLocalVolume } from "#storage/replication/admin/unreplicate.ts";
 import { requireConfirmation } from "../shared/confirm.ts";
@@ -115,17 +117,21 @@ export function resolve(
 export function promote(
   context: CommandContext,
   name: string,
-  flags: ClaimFlags & { node?: string; yes?: boolean },
+  flags: ClaimFlags & { node?: string; yes?: boolean; timeout: number },
 ): Promise<void> {
+  const { node } = flags;
+  async function confirm({ consequences }: Promotion): Promise<void> {
+    context.print(printable(consequences));
+    if (flags.yes !== true)
+      await requireConfirmation(
+        "Promote the stale copy?",
+        'this permanently discards writes: confirm with "--yes"',
+      );
+  }
   return withVolume("promote", name, flags, async (client, volume) => {
-    const primary = await promoteStaleCopy(client, volume, flags.node, async ({ consequences }) => {
-      context.print(printable(consequences));
-      if (flags.yes !== true)
-        await requireConfirmation(
-          "Promote the stale copy?",
-          'this permanently discards writes: confirm with "--yes"',
-        );
-    });
+    const options = progressOptions(flags.timeout, (detail) => context.progress.line(`  ${detail}`));
+    const hasSwitched = node !== undefined && (await switchToDifferingCopy(client, volume, node, options));
+    const primary = hasSwitched ? node : await promoteStaleCopy(client, volume, node, confirm);
     context.print(`${primary} is now the primary of ${claimTitle(volume.claim)}`);
   });
 }

@@ -1,6 +1,6 @@
 /** Injects faults. Each seed uses its own subset and rate, so that rare combinations are frequent in some seeds. */
 import { initialStatus } from "#storage/replication/protocol/verification.ts";
-import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
+import { copiesMatchCondition, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import { corruptSecondary } from "./corruption.ts";
 import type { Host } from "./host.ts";
 import { chooseSecondary, forcePromotion, removeObsoleteCopy } from "./leader.ts";
@@ -163,6 +163,10 @@ function powerCut(world: World, host: Host): void {
 
 /** The shutdown ends at a random time, because each of its waits can time out. */
 function shutDown(world: World, { memory }: Host): void {
+  const { datastore, tick } = world;
+  // A primary then drops its secondary.
+  const conditions = [{ type: copiesMatchCondition, status: "False" }];
+  if (tick % 4 === 0) datastore.write({ ...datastore.status, conditions });
   memory.shutdownEndTick ??= endOfFault(world);
 }
 

@@ -96,6 +96,7 @@ function observe(world: World, host: Host, status: ReplicationStatus): LocalCopy
     device: device?.state,
     hasPods: pod !== undefined,
     isMounted: pod !== undefined,
+    isShuttingDown: memory.shutdownEndTick !== undefined,
     mustDetach:
       memory.shutdownEndTick !== undefined ||
       (device?.state !== undefined && memory.hasNewSectorSize === true),

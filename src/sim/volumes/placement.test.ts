@@ -58,6 +58,8 @@ class Scenario {
   readonly #cordoned = new Set<string>();
   /** The nodes that have been down or cordoned since the cluster was last at rest. */
   #unusable = new Set<string>();
+  /** Those of them that have been down. */
+  #failed = new Set<string>();
   /** The PVCs that have had a reason to move since then, such as a user's request. */
   #requested = new Set<string>();
 
@@ -163,6 +165,11 @@ class Scenario {
           comparison: newComparison(volume.status, 0),
         });
       },
+      promote: async () => {
+        if (differenceOf(volume.status) === undefined || !isComparable(volume.status)) return;
+        this.#requested.add(volume.spec.claim);
+        await patchStatus({ switchEpoch: volume.status.epoch });
+      },
       drain: async () => {
         await repair();
         await cordon(node, true);
@@ -170,7 +177,7 @@ class Scenario {
       },
       powerOff: async () => {
         await repair();
-        this.#unusable.add(node);
+        for (const set of [this.#failed, this.#unusable]) set.add(node);
         await cluster.setPower(node, false);
       },
       repair,
@@ -181,11 +188,14 @@ class Scenario {
     this.trace.push(`  ${claim} leaves ${status.primary}`);
     // The volumes of one pod follow each other.
     for (const sibling of siblingsOf(claim)) this.#requested.add(sibling);
+    // A cordon is no reason to serve a copy that differs.
+    if (isPrimaryTrusted(status) && !this.#failed.has(status.primary))
+      return void this.violations.push(
+        `${claim} left the working node ${status.primary} for a copy that differs`,
+      );
     // A pod may have been scheduled to the node just as it returned, and takes the volume back.
     if (this.#unusable.has(status.primary)) return void this.#requested.add(claim);
-    if (isPrimaryTrusted(status))
-      this.violations.push(`${claim} left the usable node ${status.primary} for a copy that differs`);
-    else if (!this.#requested.has(claim))
+    if (!this.#requested.has(claim))
       this.violations.push(`${claim} left the usable node ${status.primary} without a reason`);
   }
 
@@ -205,11 +215,14 @@ class Scenario {
     const volumes = await this.#volumes();
     const down = cluster.nodes.filter(({ isUp }) => !isUp).map(({ name }) => name);
     this.#unusable = new Set([...this.#cordoned, ...down]);
+    this.#failed = new Set(down);
     const isSplit = ({ spec, status }: Volume): boolean =>
       volumes.some(
         (each) => siblingsOf(spec.claim).includes(each.spec.claim) && each.status.primary !== status.primary,
       );
-    const moving = volumes.filter((each) => each.spec.moveFrom !== undefined || isSplit(each));
+    const moving = volumes.filter(
+      (each) => each.spec.moveFrom !== undefined || isChosen(each.status) || isSplit(each),
+    );
     this.#requested = new Set(moving.map(({ spec }) => spec.claim));
     await this.#checkAtRest(volumes);
   }
@@ -239,7 +252,7 @@ class Scenario {
 
   #mayUse(volume: Volume, node: string): boolean {
     const { primary, current } = volume.status;
-    const isPinned = isPrimaryTrusted(volume.status) && !this.#unusable.has(primary);
+    const isPinned = isPrimaryTrusted(volume.status) && !this.#failed.has(primary);
     return isShared(volume) || (isPinned ? node === primary : current.includes(node));
   }
 
@@ -258,7 +271,11 @@ class Scenario {
 
 /** A comparison has found a fault, and nothing says that it is in the primary's copy. */
 function isPrimaryTrusted(status: ReplicationStatus): boolean {
-  return differenceOf(status) !== undefined && status.unreadableOn !== status.primary;
+  return differenceOf(status) !== undefined && status.unreadableOn !== status.primary && !isChosen(status);
+}
+
+function isChosen({ switchEpoch, epoch }: ReplicationStatus): boolean {
+  return switchEpoch === epoch;
 }
 
 /** Returns the other PVCs of the same workload. */

@@ -2,7 +2,11 @@
 import { StatusError } from "#lib/base/errors.ts";
 import { isReady } from "#kube/kinds/readiness.ts";
 import { hasLastCopy } from "./protocol/last-copy.ts";
-import { describeReplication, replicatedVolumeResource } from "#kube/kinds/storage/replicated-volume.ts";
+import {
+  describeReplication,
+  differenceOf,
+  replicatedVolumeResource,
+} from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
 import type { Node, PersistentVolumeClaim } from "#kube/kinds/resources.ts";
 import type { ResourceRegistry } from "#apiserver/registry/registry.ts";
@@ -25,10 +29,12 @@ export function checkLastCopies(registry: ResourceRegistry, nodeName: string, wa
   if (volume === undefined) return;
   const message = `node "${nodeName}" has the last current copy of ${describeReplication(volume)}`;
   if (storedOf(registry.builtIn("", "nodes")).cache.list("").length === 1) return void warnings.push(message);
+  const remedy =
+    differenceOf(volume.status) === undefined ? "Wait for a second copy" : 'Run "trivet volumes resolve"';
   // kubectl prints only the main message while it retries.
   throw new StatusError(
     "TooManyRequests",
-    `Cannot evict pod: ${message}. Wait for a second copy, or use "kubectl drain --disable-eviction" to accept that the volume is unavailable without this node.`,
+    `Cannot evict pod: ${message}. ${remedy}, or use "kubectl drain --disable-eviction" to accept that the volume is unavailable without this node.`,
     { details: { causes: [{ reason: "DisruptionBudget", message }] } },
   );
 }

@@ -60,6 +60,8 @@ export interface ReplicationStatus extends CopySet {
   datastoreId: string;
   /** The epoch in which an administrator promoted a stale copy. */
   forcedEpoch?: number | undefined;
+  /** The epoch in which an administrator asked the secondary to take over, although the copies differ. */
+  switchEpoch?: number | undefined;
   /** The node that should have the second copy. */
   secondary?: string | undefined;
   /** The node that should take over as the primary, once it is current. */
@@ -174,7 +176,7 @@ export function phaseOf({ status }: ReplicatedVolume): ReplicationPhase {
 
 /** Returns one line without control characters, because nodes supply parts of the message. */
 export function describeReplication(volume: ReplicatedVolume): string {
-  const { progress, message } = volume.status ?? {};
+  const { progress, message = differenceOf(volume.status) } = volume.status ?? {};
   const state = `${phaseOf(volume)}${progress ? ` ${progress}` : ""}${message ? `: ${message}` : ""}`;
   return `PVC ${volume.spec.claim} (${state})`.replaceAll(/\p{Cc}/gu, " ");
 }

@@ -1,4 +1,4 @@
-/** Implements `trivet volumes compare`, and `trivet volumes resolve`, which discards one of two differing copies. */
+/** Implements `trivet volumes compare`, and the choice between two differing copies with `promote` and `resolve`. */
 import { retry } from "#lib/async/wait.ts";
 import { hasReason } from "#lib/base/errors.ts";
 import type { Client } from "#kube/client/types.ts";
@@ -8,10 +8,18 @@ import {
   replicatedVolumeResource,
 } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicatedVolume, ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
+import { keyOf } from "#control-plane/controllers/controller.ts";
 import { blockBytes, isRechecking } from "../comparison/scan.ts";
 import { isComparable, newComparison } from "../comparison/state.ts";
 import { mebibyte } from "#storage/local/plan/placement.ts";
-import { claimTitle, describePhase, followProgress, readReplicatedVolume, requireNewNode } from "./claims.ts";
+import {
+  claimTitle,
+  describePhase,
+  followProgress,
+  listPods,
+  readReplicatedVolume,
+  requireNewNode,
+} from "./claims.ts";
 import type { ClaimedVolume, ProgressOptions } from "./claims.ts";
 
 /** A running comparison continues. */
@@ -33,6 +41,33 @@ export async function waitForComparison(
 }
 
 /**
+ * Makes `node` the primary if it has the second of two current copies that differ, and resolves with false otherwise.
+ * Both copies remain.
+ */
+export async function switchToDifferingCopy(
+  client: Client,
+  volume: ClaimedVolume,
+  node: string,
+  options: ProgressOptions,
+): Promise<boolean> {
+  const { status } = await readReplicatedVolume(client, volume);
+  if (!isComparable(status) || differenceOf(status) === undefined || node !== status.secondary) return false;
+  const title = claimTitle(volume.claim);
+  if (node === status.unreadableOn)
+    throw new Error(`the copy of ${title} on node "${node}" cannot be read completely`);
+  const users = await listPods(client, volume.claim);
+  if (users.length > 0)
+    throw new Error(`${title} is in use by ${users.map(keyOf).join(", ")}: stop these pods first`);
+  await updateStatus(client, volume, ({ primary, epoch }) =>
+    primary === node ? {} : { switchEpoch: epoch },
+  );
+  await followProgress(client, volume, options, ({ status: now }) =>
+    now.primary === node && isComparable(now) ? undefined : describePhase(now),
+  );
+  return true;
+}
+
+/**
  * Has the leader replace the secondary's copy with a new one, and then compare the copies again. `confirm` receives the
  * node that loses its copy, and rejects to cancel.
  */
@@ -43,6 +78,7 @@ export async function resolveDifference(
   confirm: (discarded: string) => Promise<void>,
 ): Promise<void> {
   const title = claimTitle(volume.claim);
+  const { namespace, name } = volume.claim;
   const { status } = await readComparable(client, volume);
   const { primary, secondary = "", current, epoch } = status;
   if (differenceOf(status) === undefined)
@@ -53,7 +89,7 @@ export async function resolveDifference(
     throw new Error(`the copy of ${title} on node "${keep}" cannot be read completely: keep the other one`);
   if (keep !== primary)
     throw new Error(
-      `${title} is served from the copy on node "${primary}": switch to "${keep}" with "kubectl drain ${primary}", run "kubectl uncordon ${primary}", and repeat this command`,
+      `${title} is served from the copy on node "${primary}": stop its pods, run "trivet volumes promote ${name} -n ${namespace} --node ${keep}", and repeat this command`,
     );
   await requireNewNode(client, volume, [keep], 0);
   await confirm(secondary);

@@ -5,14 +5,21 @@ import type { TestContext } from "node:test";
 import { formatExposition } from "#lib/base/exposition.ts";
 import { writeSetting } from "#kube/client/cluster-settings.ts";
 import { clusterSettings } from "#kube/contracts/cluster-settings.ts";
+import { nodeShutdownMessage } from "#kube/contracts/conditions.ts";
 import { nodes, persistentVolumes, pods } from "#kube/kinds/resources.ts";
 import { differingCopyProblems } from "#ops/diagnostics/replication.ts";
 import { readClaimedVolume } from "../admin/claims.ts";
-import { requestComparison, resolveDifference, waitForComparison } from "../admin/compare.ts";
+import {
+  requestComparison,
+  resolveDifference,
+  switchToDifferingCopy,
+  waitForComparison,
+} from "../admin/compare.ts";
 import { requestMove } from "../admin/move.ts";
 import { ReplicationTestCluster } from "../cluster.test-support.ts";
 import { replicationMetrics } from "../metrics.ts";
 import { replicatedVolumes } from "../plan/resources.ts";
+import { hasLastCopy } from "../protocol/last-copy.ts";
 import { rechecks } from "./scan.ts";
 
 const longAgo = "2020-01-01T00:00:00Z";
@@ -44,7 +51,7 @@ test("a difference is reported, and stays until the administrator chooses a copy
 
   await assert.rejects(requestMove(client, volume, "n2"), /may be the correct one/);
   await assert.rejects(keep("n3"), /no copy on node "n3"/);
-  await assert.rejects(keep("n2"), /kubectl drain n1/);
+  await assert.rejects(keep("n2"), /volumes promote data -n default --node n2/);
   await assert.rejects(
     keep("n1", () => Promise.reject(new Error("cancelled"))),
     /cancelled/,
@@ -61,8 +68,8 @@ test("a difference is reported, and stays until the administrator chooses a copy
   await cluster.waitForState(id, /^Healthy n1,n2:/);
 });
 
-test("while the copies differ, pods start on the primary until its node is cordoned", async (t) => {
-  const { cluster, id, patchStatus } = await setUp(t);
+test("while the copies differ, neither a drain nor a shutdown moves the volume, but an administrator can", async (t) => {
+  const { cluster, client, id, volume, patchStatus } = await setUp(t);
   await patchStatus({ conditions: [{ type: "CopiesMatch", status: "False", reason: "CopiesDiffer" }] });
   await cluster.waitFor(
     persistentVolumes,
@@ -79,11 +86,27 @@ test("while the copies differ, pods start on the primary until its node is cordo
   await cluster.waitFor(pods, "data", ({ metadata }) => metadata.deletionTimestamp);
   await cluster.waitForState(id, /^Healthy n1,n2:/);
 
+  const switchCopies = () => switchToDifferingCopy(client, volume, "n2", { timeoutMs: 60_000, report() {} });
+  await assert.rejects(switchCopies(), /stop these pods first/);
   await cluster.delete(pods, "data");
   await cluster.patch(nodes, "n1", { spec: { unschedulable: true } });
+  const object = await cluster.waitFor(replicatedVolumes, id);
+  for (const node of ["n1", "n2"]) assert.ok(hasLastCopy(object, node, () => true));
+  const status = { conditions: [{ type: "Ready", status: "False", message: nodeShutdownMessage }] };
+  await client.patch(nodes, undefined, "n1", "merge", { status }, { subresource: "status" });
+  assert.equal(
+    (await cluster.waitForState(id, /^Degraded n1,n2: node "n1" is not ready/)).desiredPrimary,
+    undefined,
+  );
+  await cluster.setPower("n1", true);
+  assert.equal((await cluster.waitForState(id, /^Healthy n1,n2:/)).desiredPrimary, undefined);
+
+  assert.ok(await switchCopies());
   await cluster.createPod("data");
-  await cluster.waitForState(id, /^Healthy n2,n1:/);
   await cluster.waitFor(pods, "data", ({ spec }) => spec.nodeName === "n2");
+  await cluster.patch(replicatedVolumes, id, { spec: { moveFrom: null } });
+  await cluster.setPower("n1", false, Date.parse(longAgo));
+  await cluster.waitForState(id, /^Degraded n2: .* replaced only by "trivet volumes move"$/);
 });
 
 test("a scheduled comparison waits for a failed node, and finds an unreadable copy", async (t) => {

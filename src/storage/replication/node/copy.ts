@@ -86,6 +86,7 @@ export class Copy {
       lastWriteTime: timestamp(mtimeMs),
       hasPods: (await this.#context.pods.list(this.#volume.id)).length > 0,
       isMounted: await isOpen(this.#volume),
+      isShuttingDown: this.isShuttingDown,
       mustDetach: this.isShuttingDown || (device !== undefined && this.#nextSectorBytes !== undefined),
       connectAttempts: this.#connectAttempts,
       syncedPercent: device && Math.floor(100 * (1 - device.outOfSyncBytes / size)),

@@ -65,6 +65,15 @@ test("a primary stays until it has reported the unmount, and its peer has caught
   assert.ok(await endsWithin(100));
 });
 
+test("a primary stays until it has made a differing copy stale", async () => {
+  const { status, unmount, endsWithin } = shutDown("a");
+  status.conditions = [{ type: "CopiesMatch", status: "False" }];
+  unmount();
+  assert.ok(!(await endsWithin(10_000)));
+  status.current = ["a"];
+  assert.ok(await endsWithin(100));
+});
+
 test("an NFS server stops after its own node has unmounted the volume", async () => {
   const { copy, endsWithin } = shutDown("a", { isShared: true });
   assert.ok(!(await endsWithin(2000)));

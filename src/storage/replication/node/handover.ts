@@ -6,6 +6,7 @@ import { resolvesWithin, waitUntil } from "#lib/async/wait.ts";
 import { errorMessage } from "#lib/base/errors.ts";
 import type { Clock, Logger } from "#lib/base/ports.ts";
 import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
+import { mustKeepPrimary } from "../protocol/difference.ts";
 import type { Exporter } from "../sharing/exporter.ts";
 import type { Copy } from "./copy.ts";
 import type { CopyReconciler } from "./reconciler.ts";
@@ -43,7 +44,7 @@ export class VolumeHandover {
   /** Call before Raft leadership moves, because a primary holds its writes while it commits the retirement. */
   async retireSecondaries(): Promise<void> {
     const { copies, reconciler } = this.#options;
-    const secondaries = [...copies.keys()].filter((id) => this.#isSecondary(id));
+    const retiring = [...copies.keys()].filter((id) => this.#mustRetireSecondary(id));
     for (const [id, copy] of copies) {
       copy.isShuttingDown = true;
       reconciler.enqueue(id);
@@ -51,9 +52,12 @@ export class VolumeHandover {
     // The primary reports on the new epoch after it has resumed I/O.
     const hasResumed = (id: string): boolean => {
       const status = reconciler.statusOf(id);
-      return !this.#isSecondary(id) && (status && reportOf(status, status.primary))?.epoch === status?.epoch;
+      return (
+        !this.#mustRetireSecondary(id) &&
+        (status && reportOf(status, status.primary))?.epoch === status?.epoch
+      );
     };
-    await this.#waitUntil(() => secondaries.every(hasResumed), timeoutsMs.retirement);
+    await this.#waitUntil(() => retiring.every(hasResumed), timeoutsMs.retirement);
   }
 
   /** Call after the pods have stopped. Never rejects. */
@@ -88,15 +92,17 @@ export class VolumeHandover {
   #isNeeded(id: string, { isConnected }: DepartingCopy): boolean {
     const { nodeName, reconciler } = this.#options;
     const status = reconciler.statusOf(id);
-    if (status?.primary !== nodeName) return this.#isSecondary(id);
+    if (status?.primary !== nodeName || mustKeepPrimary(status)) return this.#mustRetireSecondary(id);
     // The peer can take over once it has caught up, and this node has reported the unmount.
     return isConnected && (status.current.length === 1 || reportOf(status, nodeName)?.inUse === true);
   }
 
-  #isSecondary(id: string): boolean {
+  /** Returns whether this node is a current secondary, or a primary whose current secondary must not take over. */
+  #mustRetireSecondary(id: string): boolean {
     const { nodeName, reconciler } = this.#options;
     const status = reconciler.statusOf(id);
-    return status !== undefined && status.primary !== nodeName && status.current.includes(nodeName);
+    if (status?.primary !== nodeName) return status?.current.includes(nodeName) === true;
+    return status.current.length > 1 && mustKeepPrimary(status);
   }
 
   /** With a primary that is not ready, the leader sets this phase only if the secondary can take over. */

@@ -15,6 +15,7 @@ import { nodes, persistentVolumeClaims, persistentVolumes, pods } from "#kube/ki
 import type { PersistentVolume, PersistentVolumeClaim, Pod } from "#kube/kinds/resources.ts";
 import { volumeNameOf } from "#storage/local/plan/new-volume.ts";
 import { handleOf } from "#storage/local/plan/objects.ts";
+import { isSwitchRequested, mustKeepPrimary } from "../protocol/difference.ts";
 import { isSameCopySet } from "../protocol/invariants.ts";
 import { initialStatus } from "../protocol/verification.ts";
 import { replicatedVolumes } from "./resources.ts";
@@ -96,19 +97,15 @@ export class VolumeContext {
 
   /** Returns whether the node should hand the volume over. */
   isLeaving(node: string): boolean {
+    if (node === this.status.primary && this.isPinnedToPrimary()) return false;
+    if (node === this.status.primary && isSwitchRequested(this.status)) return true;
     return node === this.moveFrom || this.view.get(nodes, undefined, node)?.spec.unschedulable === true;
   }
 
-  /**
-   * Returns whether the secondary must not take over, because it would serve other data than pods have read so far.
-   * A cordon lifts this, so that an administrator can choose the secondary's copy.
-   */
+  /** Returns whether the secondary must not take over. Neither a cordon nor a shutdown counts as a failure. */
   isPinnedToPrimary(status = this.status): boolean {
-    const { primary, unreadableOn } = status;
-    if (differenceOf(status) === undefined || unreadableOn === primary) return false;
-    return (
-      this.faultOf(primary) === undefined && !this.view.get(nodes, undefined, primary)?.spec.unschedulable
-    );
+    const { primary } = status;
+    return mustKeepPrimary(status) && (this.faultOf(primary) === undefined || this.isShuttingDown(primary));
   }
 
   *setExport(desired: VolumeExport | undefined): Plan {

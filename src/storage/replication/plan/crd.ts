@@ -5,7 +5,7 @@ import { crdOf, object, stringField } from "#kube/kinds/apiextensions/own-crds.t
 import { replicatedVolumes } from "./resources.ts";
 
 /** Increase the revision in each release that changes the schema. */
-const schemaRevision = 2;
+const schemaRevision = 3;
 const revisionAnnotation = `${replicatedVolumes.group}/schema-revision`;
 
 export function replicatedVolumeCrd(): KubeObject {
@@ -94,6 +94,9 @@ function statusSchema(): object {
   const fields = {
     ...copySet,
     forcedEpoch: integerField("The epoch in which an administrator promoted a stale copy."),
+    switchEpoch: integerField(
+      "The epoch in which an administrator chose the secondary of two differing copies.",
+    ),
     secondary: stringField("The node that should have the second copy."),
     desiredPrimary: stringField("The node that should take over once it is current."),
     failover: stringField('Is "fast" if the pods may be replaced without fencing.'),

@@ -5,6 +5,7 @@ import { isShared, reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { ReplicationStatus } from "#kube/kinds/storage/replicated-volume.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import { nodes } from "#kube/kinds/resources.ts";
+import { mayBeOnlyCorrectCopy } from "../protocol/difference.ts";
 import { candidateNodes, describeNoNode, supportOf } from "./candidates.ts";
 import type { VolumeContext } from "./context.ts";
 import { failoverStatusOf } from "./failover.ts";
@@ -75,6 +76,8 @@ export function* publishHealth(context: VolumeContext, { phase, message, progres
 
 function outlookOf(context: VolumeContext, secondary: string): string {
   if (context.isReady(secondary)) return "retrying";
+  if (context.exists(secondary) && mayBeOnlyCorrectCopy(context.status, secondary))
+    return 'the copies differ, so its copy is replaced only by "trivet volumes move"';
   const { suitable, reasons } = candidateNodes(context, []);
   if (suitable.length === 0) return `its copy catches up when it returns; ${describeNoNode(reasons)}`;
   const delay = context.exists(secondary) ? ` after ${rebuildAfterMs / 60_000} minutes` : "";

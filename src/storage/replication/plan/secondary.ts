@@ -12,6 +12,7 @@ import { effectiveClass } from "#kube/kinds/storage/provisioning.ts";
 import { timestamp } from "#kube/kinds/time.ts";
 import { nodes, storageClasses } from "#kube/kinds/resources.ts";
 import type { StorageClass } from "#kube/kinds/resources.ts";
+import { mayBeOnlyCorrectCopy } from "../protocol/difference.ts";
 import { candidateNodes, describeNoNode, keepsFailing, nodesOfSibling } from "./candidates.ts";
 import type { VolumeContext } from "./context.ts";
 import { replicatedVolumes } from "./resources.ts";
@@ -80,6 +81,7 @@ function* isLost(context: VolumeContext, name: string): Plan<boolean> {
   if (current.includes(name)) return false;
   const report = reportOf(context.status, name);
   if (context.isReady(name)) return report?.state === "Missing" || keepsFailing(report);
+  if (mayBeOnlyCorrectCopy(context.status, name)) return false;
   const since =
     findCondition(node.status.conditions, "Ready")?.lastTransitionTime ?? node.metadata.creationTimestamp;
   return yield* hasElapsed(context, since ?? "", rebuildAfterMs);

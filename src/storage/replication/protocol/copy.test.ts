@@ -48,6 +48,7 @@ function stepsOf(node: "a" | "b", situation: Situation): Step[] {
     hasPods: false,
     isMounted: false,
     mustDetach: false,
+    isShuttingDown: false,
     hasWaitedForPeer: false,
     connectAttempts: 0,
     ...situation.copy,
@@ -81,6 +82,19 @@ test("a secondary that shuts down stays connected until the primary has dropped 
   assert.equal(changesOf("a", { status: { copies } }), "disconnect");
   assert.equal(changesOf("b", { copy }), "detach");
   assert.equal(changesOf("b", { copy: { ...copy, device: undefined } }), "");
+});
+
+test("a primary that shuts down leaves a differing copy stale, so that it cannot take over", () => {
+  const conditions = [{ type: "CopiesMatch", status: "False" }];
+  const [status, copy] = [
+    { current: ["a", "b"], conditions },
+    { isShuttingDown: true, peer: { node: "b", address: "b" } },
+  ];
+  assert.equal(changesOf("a", { status, copy }), servesAlone);
+  assert.equal(changesOf("a", { status: { conditions }, copy }), "disconnect");
+  assert.equal(changesOf("a", { status }), "");
+  for (const change of [{ conditions: [] }, { unreadableOn: "a" }, { switchEpoch: 0 }])
+    assert.equal(changesOf("a", { status: { ...status, ...change }, copy }), "");
 });
 
 test("a failed primary stops writing to a stale peer without waiting for its pods", () => {

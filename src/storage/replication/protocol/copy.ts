@@ -10,6 +10,7 @@ import type {
   ReplicationStatus,
 } from "#kube/kinds/storage/replicated-volume.ts";
 import { canonicalJson } from "#control-plane/controllers/hash.ts";
+import { mustKeepPrimary } from "./difference.ts";
 import { mayHaveMissedWrites } from "./disk-error.ts";
 import { withInvariants } from "./invariants.ts";
 import { step } from "./steps.ts";
@@ -70,7 +71,10 @@ function* runPrimary(node: string, status: ReplicationStatus, copy: LocalCopy): 
   if (isPeerTakingOver && device.isFrozen && !copy.hasPods) return;
   const mustDropPeer =
     peer !== undefined &&
-    (!isInSync(device) || peer !== status.secondary || isRetiring(reportOf(status, peer)));
+    (!isInSync(device) ||
+      peer !== status.secondary ||
+      isRetiring(reportOf(status, peer)) ||
+      mustStopAlone(status, copy));
   if (device.role !== "Primary" || device.isFrozen || mustDropPeer) yield* serveAlone(node, status);
   else if (peer === undefined) yield* rebuildSecondary(node, status, copy);
 }
@@ -156,7 +160,7 @@ export function* commitOnly(primary: string, status: ReplicationStatus): Steps<b
 /** Connects the primary to its stale secondary, and lists that copy as current once it has caught up. */
 function* rebuildSecondary(node: string, status: ReplicationStatus, copy: LocalCopy): Steps {
   const secondary = reportOf(status, status.secondary);
-  if (secondary?.address === undefined) {
+  if (secondary?.address === undefined || mustStopAlone(status, copy)) {
     if (copy.device?.link !== "StandAlone") yield* step("disconnect");
     return;
   }
@@ -275,6 +279,11 @@ export function isRewound(
   // A primary that serves alone saves the next epoch before it commits it.
   const maxEpoch = current.length === 1 && current[0] === node ? epoch + 1 : epoch;
   return known !== undefined && known.epoch > maxEpoch;
+}
+
+/** A stale secondary cannot take over, so the volume waits for this host instead of moving to a copy that differs. */
+function mustStopAlone(status: ReplicationStatus, { isShuttingDown }: LocalCopy): boolean {
+  return isShuttingDown && mustKeepPrimary(status);
 }
 
 function isRetiring(report: CopyReport | undefined): boolean {

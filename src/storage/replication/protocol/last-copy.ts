@@ -1,8 +1,9 @@
 /** Decides whether a replicated volume depends on one node, for everything that takes a node away. */
 import { reportOf } from "#kube/kinds/storage/replicated-volume.ts";
 import type { CopyReport, ReplicatedVolume } from "#kube/kinds/storage/replicated-volume.ts";
+import { mayBeOnlyCorrectCopy } from "./difference.ts";
 
-/** Returns whether the node may have writes that no other ready node could serve. */
+/** Returns whether the node may have data that no other ready node could serve. */
 export function hasLastCopy(
   { status }: ReplicatedVolume,
   node: string,
@@ -14,7 +15,9 @@ export function hasLastCopy(
     return status.nodes.includes(node) || reportOf(status, node) !== undefined;
   const canServe = (other: string): boolean =>
     other !== node && isReady(other) && isUsable(reportOf(status, other));
-  return status.current.includes(node) && !status.current.some(canServe);
+  return (
+    status.current.includes(node) && (mayBeOnlyCorrectCopy(status, node) || !status.current.some(canServe))
+  );
 }
 
 /** After a reboot, a write-through secondary is idle until it takes over. */

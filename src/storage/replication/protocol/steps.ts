@@ -65,6 +65,7 @@ export interface LocalCopy extends SavedState {
   isMounted: boolean;
   /** Retires a secondary: its host is shutting down, or its device needs another sector size. */
   mustDetach: boolean;
+  isShuttingDown: boolean;
   /** Whether this node has reported for some seconds that it does not serve the volume. */
   hasWaitedForPeer: boolean;
   /** The calls of `connect` since the device was attached or last had a connection. */
