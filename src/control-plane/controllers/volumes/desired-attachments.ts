@@ -16,9 +16,13 @@ export interface DesiredAttachment {
   name: string;
   volume: PersistentVolume | undefined;
   pods: Pod[];
+  /** True if a pod writes to it as an inline volume, with a file system that a second node would corrupt. */
+  hasInlineWriter?: boolean;
 }
 
 type Sources = Pick<PersistentVolume["spec"], "iscsi" | "fc">;
+
+const clusterFileSystems = ["gfs2", "ocfs2"];
 
 /** Returns the node's desired attachments by unique volume name. */
 export function desiredAttachmentsOf(view: View, nodeName: string): Map<string, DesiredAttachment> {
@@ -32,7 +36,12 @@ export function desiredAttachmentsOf(view: View, nodeName: string): Map<string, 
       const users = attachments.getOrInsert(uniqueName, { name, volume, pods: [] }).pods;
       if (!users.includes(pod)) users.push(pod);
     };
-    for (const inline of pod.spec.volumes ?? []) add(diskName(inline), inline.name);
+    for (const inline of pod.spec.volumes ?? []) {
+      add(diskName(inline), inline.name);
+      const attachment = attachments.get(diskName(inline) ?? "");
+      const { readOnly, fsType = "" } = inline.iscsi ?? inline.fc ?? {};
+      if (attachment && !readOnly && !clusterFileSystems.includes(fsType)) attachment.hasInlineWriter = true;
+    }
     for (const claimName of claimsOfPod(pod)) {
       const claim = view.get(persistentVolumeClaims, pod.metadata.namespace, claimName);
       const volume = view.get(persistentVolumes, undefined, claim?.spec.volumeName ?? "");
@@ -67,8 +76,9 @@ export function mayNeedAttachment(pod: Pod): boolean {
   );
 }
 
-/** Inline volumes have no access modes, so they are not restricted. */
-export function allowsManyNodes({ volume }: DesiredAttachment): boolean {
+/** Inline volumes have no access modes, so upstream lets two nodes write to one. */
+export function allowsManyNodes({ volume, hasInlineWriter }: DesiredAttachment): boolean {
+  if (hasInlineWriter) return false;
   const modes = volume?.spec.accessModes ?? [];
   return modes.length === 0 || modes.includes("ReadWriteMany") || modes.includes("ReadOnlyMany");
 }
