@@ -129,7 +129,7 @@ describe("scheduled backups", { skip }, () => {
   test("a machine that has only the bucket's address and credentials restores the latest", async () => {
     await trivet(survivor, "reset", "--yes");
     const { address } = lab.node(survivor);
-    await trivet(
+    const output = await trivet(
       survivor,
       "backups",
       "restore",
@@ -142,6 +142,11 @@ describe("scheduled backups", { skip }, () => {
     );
     lab.useApiServer(survivor);
     await lab.kubectl.ok(["get", "configmap", "kept"]);
+    assert.match(output, /WARNING: backups to s3:\/\/backups\/shop are paused/);
+    assert.match(
+      await trivet(survivor, "backups", "schedule", "--to", "s3://backups/shop"),
+      /backups: resumed/,
+    );
   });
 
   test("a failure appears in status, events and metrics, and the credentials stay out of reports", async () => {

@@ -9,7 +9,9 @@ import type { BackupInput, PassphraseFlags } from "#ops/backup/backup-file.ts";
 import { fileInput, verifyBackupInput } from "#ops/backup/backup-file.ts";
 import type { BackupLocationFlags } from "#ops/backup/catalog.ts";
 import { withNamedBackup } from "#ops/backup/catalog.ts";
+import { describeDiversion } from "#ops/backup/hold.ts";
 import { backupFileName, parseFileName } from "#ops/backup/names.ts";
+import { readPolicy } from "#ops/backup/policy-client.ts";
 import type { RestoreOptions } from "#ops/recovery/restore.ts";
 import {
   previewKeysOnly,
@@ -108,6 +110,9 @@ async function restoreCommand(
   const volumes = await describeVolumeVerification(flags.dataDir);
   const steps = flags.newKeys ? stepsAfterNewKeys : describeNextSteps(summary, node, flags.takeOver === true);
   context.print(printable([...steps, ...volumes]));
+  if (flags.start)
+    for (const reason of describeDiversion((await readPolicy(flags.dataDir)).policy, flags.dataDir))
+      context.print(printable([`WARNING: ${reason}`]));
   if (review.interrupted && !flags.newKeys)
     context.print(`WARNING: ${describeInterruptedRotation(review.interrupted)}`);
 }

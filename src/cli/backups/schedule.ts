@@ -14,7 +14,11 @@ export async function scheduleCommand(
   context: CommandContext,
   { dataDir, ...settings }: BackupSettings & { dataDir: string },
 ): Promise<void> {
-  const plan = await planBackups(dataDir, { ...settings, to: resolveLocationArg(settings.to) });
+  const plan = await planBackups(dataDir, {
+    ...settings,
+    to: resolveLocationArg(settings.to),
+    resumes: settings.to !== undefined,
+  });
   await plan.apply();
   for (const change of plan.changes) context.print(change);
   if (plan.changes.length > 0 && (await readPolicy(dataDir)).policy.schedule !== "off")

@@ -4,14 +4,14 @@ import { join } from "node:path";
 import { readIfExists, writeFileAtomicSync } from "#lib/host/files.ts";
 
 /**
- * `retainedIds` lists the PersistentVolumes and VolumeSnapshotContents whose policy was Retain before the restore. The
- * next start sets Retain on them again, so that an older policy from the backup cannot delete their data.
+ * `currentPolicies` lists the reclaim policies that the cluster had just before the restore. The next start sets all
+ * other volumes and snapshots to Retain, so that an older policy from the backup cannot delete their data.
  */
-export function writeRestoreMark(dataDir: string, retainedIds: readonly string[]): void {
-  writeFileAtomicSync(markPath(dataDir), retainedIds.join("\n"));
+export function writeRestoreMark(dataDir: string, currentPolicies: readonly string[]): void {
+  writeFileAtomicSync(markPath(dataDir), currentPolicies.join("\n"));
 }
 
-/** Returns the retained IDs, or undefined if there is no marker. */
+/** Returns the policies, or undefined if there is no marker. */
 export function readRestoreMark(dataDir: string): string[] | undefined {
   return readIfExists(markPath(dataDir))?.split("\n");
 }

@@ -173,6 +173,10 @@ async function startServices(node: ControlPlaneContext, api: NodeApi): Promise<C
   if (readRestoreMark(dataDir) !== undefined) {
     await (await import("#cluster/rotation/follow.ts")).discardForeignRotation(dataDir, backend);
     await cancelRestoredReboot(replica.backend);
+    const { pauseRestoredPolicy } = await import("#ops/backup/restored-policy.ts");
+    await retryOnFullDisk("pause the restored backup schedule", node, () =>
+      pauseRestoredPolicy(dataDir, backend, node.currentPki.pki.trust),
+    );
   }
   await retryOnFullDisk("finish the restore", node, () => finishRestore(dataDir, backend, logger));
   const migrations = await migrateCluster({ ...node, client, backend });

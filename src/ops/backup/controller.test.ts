@@ -1,23 +1,32 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { mkdirSync, mkdtempSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 import type { TestContext } from "node:test";
 import { testServer } from "#apiserver/server/server.test-support.ts";
 import { createAuthorities, createSuccessor } from "#cluster/pki/authorities.ts";
 import { initialPosition, phases } from "#cluster/pki/phases.ts";
 import { trustOf } from "#cluster/pki/trust.ts";
+import { MemoryBackend } from "#lib/backend/memory-backend.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
 import type { BackupJob } from "./take.ts";
 import { createClient } from "#kube/client/client.ts";
 import { SimulatedClock } from "#sim/control-plane/simulated-clock.ts";
 import type { BackupControllerOptions } from "./controller.ts";
 import { BackupController } from "./controller.ts";
+import type { CachedDestination } from "./destination-cache.ts";
+import { writeDestinationCache } from "./destination-cache.ts";
 import { nameBackup } from "./names.ts";
 import { defaultPolicy } from "./policy.ts";
+import { pauseRestoredPolicy } from "./restored-policy.ts";
 import { seal } from "./seal.ts";
+import type { BackupSettings } from "./settings.ts";
 import { resolvePolicy } from "./settings.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 
+const top = temporaryDirectory();
 const first = await createAuthorities();
 const second = await createSuccessor(first, 0);
 const generations = [first, second, await createSuccessor(second, 0)];
@@ -212,12 +221,40 @@ test("a policy that a retired key sealed cannot redirect backups", async (t) => 
   assert.deepEqual(destinations(), ["directory"]);
 });
 
+test("a restored cluster writes to the original's destination only from its machines, or on request", async (t) => {
+  const { start, restoreOn, advanceMinutes, rotate, destinations } = await setUp(t);
+  await start("n1", true).setPolicy(toBucket);
+  await advanceMinutes(1);
+  await restoreOn("n1");
+  await advanceMinutes(10);
+  assert.deepEqual(destinations(), ["s3"]);
+
+  const rehearsal = await restoreOn("rehearsal");
+  await advanceMinutes(10);
+  assert.deepEqual(destinations(), ["directory"]);
+  // The same backup again, on the machine that now knows the destination.
+  rehearsal.close();
+  await start("n1", false).setPolicy(toBucket);
+  const copy = await restoreOn("rehearsal");
+  await rotate(false);
+  const change = async (settings: BackupSettings) => {
+    await copy.setPolicy(resolvePolicy(settings, await copy.readPolicy(), {}));
+    await advanceMinutes(10);
+  };
+  await change({ to: "s3://b", schedule: "5m" });
+  assert.deepEqual(destinations(), ["directory"]);
+  assert.match(copy.status()!.problems.join(), /are paused, .* "trivet backups schedule --to s3:\/\/b"$/);
+  await change({ to: "s3://b", resumes: true });
+  assert.deepEqual([destinations(), copy.status()?.problems], [["s3"], []]);
+});
+
 async function setUp(t: TestContext) {
-  const api = testServer();
+  const backend = new MemoryBackend();
+  const api = testServer({ backend });
   const controllers: BackupController[] = [];
   t.after(() => {
     for (const controller of controllers) controller.close();
-    return api.close();
+    return api.close().then(() => backend.close());
   });
   await api.ready();
   const user = { name: "admin", groups: ["system:masters"] };
@@ -230,6 +267,12 @@ async function setUp(t: TestContext) {
   const jobs: BackupJob[] = [];
   let position = initialPosition;
   const storage = { state: "healthy" };
+  const trust = () => trustOf({ position, generations });
+  const machines = mkdtempSync(join(top, "machines-"));
+  function dataDirOf(node: string): string {
+    mkdirSync(join(machines, node), { recursive: true });
+    return join(machines, node);
+  }
   const start = (node: string, isLeader: boolean): BackupController => {
     const run: BackupControllerOptions["run"] = async (job, signal) => {
       jobs.push(job);
@@ -245,10 +288,11 @@ async function setUp(t: TestContext) {
       clock,
       logger: silentLogger,
       run,
-      trust: () => trustOf({ position, generations }),
+      trust,
       hasExternalKey: true,
       dataDir: "/data",
-      cacheDestination: ignore,
+      cacheDestination: (entry: CachedDestination | undefined) =>
+        writeDestinationCache(dataDirOf(node), entry),
     };
     controllers.push(new BackupController(options, membership(isLeader)));
     return controllers.at(-1)!;
@@ -268,5 +312,12 @@ async function setUp(t: TestContext) {
   };
   /** Returns the kinds of destination that backups went to since the last call. */
   const destinations = (): string[] => [...new Set(jobs.splice(0).map((job) => job.destination.type))];
-  return { start, rotate, jobs, destinations, advanceMinutes, attempts, storage, client };
+  /** Replaces the running nodes with one that has restored their datastore. */
+  async function restoreOn(node: string): Promise<BackupController> {
+    for (const controller of controllers.splice(0)) controller.close();
+    jobs.length = 0;
+    await pauseRestoredPolicy(dataDirOf(node), backend, trust());
+    return start(node, true);
+  }
+  return { start, restoreOn, rotate, jobs, destinations, advanceMinutes, attempts, storage, client };
 }

@@ -11,7 +11,7 @@ import type { EventRecorder } from "#kube/client/event-recorder.ts";
 import { createEventRecorder } from "#kube/client/event-recorder.ts";
 import { generationOf } from "#cluster/pki/authorities.ts";
 import { stateSecret } from "./addresses.ts";
-import { describeHold, effectivePolicy, keepsHold } from "./hold.ts";
+import { describeDiversion, effectivePolicy, isDiverted, keepsHold } from "./hold.ts";
 import { nextStep } from "./next-step.ts";
 import { clusterTag, floorToSecond } from "./names.ts";
 import type { Policy } from "./policy.ts";
@@ -138,8 +138,7 @@ export class BackupController {
       dataDir,
       nowMs: clock.nowMs(),
     });
-    if (this.#policy.isHeld && status.next !== undefined)
-      status.problems.push(describeHold(this.#policy, dataDir));
+    if (status.next !== undefined) status.problems.push(...describeDiversion(this.#policy, dataDir));
     return this.#policy === noPolicy ? { ...status, problems: [forgedSecretMessage] } : status;
   }
 
@@ -166,6 +165,7 @@ export class BackupController {
       const entry = {
         cluster: clusterTag(this.#membership.clusterId),
         destination: this.#policy.destination,
+        isPaused: this.#policy.isPaused,
       };
       this.#options.cacheDestination(this.#policy === noPolicy ? undefined : entry);
     } catch (error) {
@@ -232,7 +232,7 @@ export class BackupController {
         generation: generationOf(settled),
         // A hold must not expire the local backups of an earlier policy or hold.
         keepsBeforeMs: isHeld ? newest.predecessors?.at(-1)?.replacedMs : undefined,
-        omitsDataKeys: isHeld && passphrase === undefined && this.#options.hasExternalKey,
+        omitsDataKeys: isDiverted(policy) && passphrase === undefined && this.#options.hasExternalKey,
       };
       const result = await this.#options.run(job, running.signal, (text) => (this.#progress = text));
       this.#failed.count = 0;

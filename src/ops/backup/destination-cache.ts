@@ -5,7 +5,11 @@ import { readIfExists, removeDurably, writeFileAtomicSync } from "#lib/host/file
 import { tryParseJson } from "#lib/base/validate.ts";
 import { destinationSchema } from "./policy.ts";
 
-const cacheSchema = v.object({ cluster: v.string(), destination: destinationSchema });
+const cacheSchema = v.object({
+  cluster: v.string(),
+  destination: destinationSchema,
+  isPaused: v.optional(v.boolean()),
+});
 export type CachedDestination = v.InferOutput<typeof cacheSchema>;
 
 /** Writes the file only if its content has changed. An undefined `entry` removes it. */

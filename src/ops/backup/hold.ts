@@ -24,12 +24,32 @@ export function keepsHold(before: ActivePolicy, after: Policy): boolean {
   );
 }
 
-/** Volume data is left out during a hold, because it could fill the node's disk. */
+/** Volume data is left out during a hold or a pause, because it could fill the node's disk. */
 export function effectivePolicy(policy: ActivePolicy): ActivePolicy {
-  return policy.isHeld ? { ...policy, destination: localDestination, volumes: undefined } : policy;
+  return isDiverted(policy) ? { ...policy, destination: localDestination, volumes: undefined } : policy;
 }
 
-export function describeHold({ destination, volumes }: Policy, dataDir: string): string {
+export function isDiverted({ isHeld, isPaused }: ActivePolicy): boolean {
+  return isHeld === true || isPaused === true;
+}
+
+/** Returns the reasons why backups do not reach the policy's destination. */
+export function describeDiversion(policy: ActivePolicy, dataDir: string): string[] {
+  return [
+    ...(policy.isHeld ? [describeHold(policy, dataDir)] : []),
+    ...(policy.isPaused ? [describePause(policy, dataDir)] : []),
+  ];
+}
+
+function describePause({ destination, volumes }: Policy, dataDir: string): string {
+  const location = destinationLocation(destination, dataDir);
+  return (
+    `backups to ${location} are paused${volumes ? ", including all volume data" : ""}, because this cluster was restored and the original may still write there; ` +
+    `unless this is a rehearsal, run "trivet backups schedule --to ${location}"`
+  );
+}
+
+function describeHold({ destination, volumes }: Policy, dataDir: string): string {
   const alternative =
     destination.type === "s3" ? "new S3 keys with --s3-credentials-file" : "another directory with --to";
   return (
@@ -39,6 +59,6 @@ export function describeHold({ destination, volumes }: Policy, dataDir: string):
 }
 
 /** Returns what a reader of the destination must know. Any chosen directory may be shared or copied elsewhere. */
-function accessTo(destination: Destination): string | undefined {
+export function accessTo(destination: Destination): string | undefined {
   return destination.type === "s3" ? destination.credentials.secretAccessKey : destination.path;
 }

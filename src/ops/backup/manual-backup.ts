@@ -9,7 +9,7 @@ import { queryManagement } from "#ops/admin-client/management-client.ts";
 import { routeName } from "./addresses.ts";
 import { exposesKeys, refuseExposure } from "./exposure.ts";
 import { forkBackupJob } from "./fork-job.ts";
-import { describeHold, effectivePolicy } from "./hold.ts";
+import { describeDiversion, effectivePolicy } from "./hold.ts";
 import { checkLabel } from "./names.ts";
 import { fetchClusterTag } from "./node-backup.ts";
 import { destinationLocation, requirePassphrase, timeoutHours } from "./policy.ts";
@@ -37,7 +37,7 @@ export async function takeManualBackup(
 ): Promise<ManualBackup> {
   checkLabel(label);
   const { policy: stored } = await readPolicy(dataDir);
-  if (stored.isHeld) context.progress.line(`warning: ${describeHold(stored, dataDir)}`);
+  for (const reason of describeDiversion(stored, dataDir)) context.progress.line(`warning: ${reason}`);
   const policy = effectivePolicy(stored);
   const { destination: configured, passphrase } = policy;
   const volumes = settings.volumes ?? policy.volumes;

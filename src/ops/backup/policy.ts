@@ -41,6 +41,8 @@ export const policySchema = v.object({
   unencrypted: v.optional(v.boolean()),
   /** Whether backups include volume data. Unset if they never did, in which case retention has no data to remove. */
   volumes: v.optional(v.boolean()),
+  /** See `restored-policy.ts`. */
+  isPaused: v.optional(v.boolean()),
 });
 export type Policy = v.InferOutput<typeof policySchema>;
 
@@ -55,6 +57,13 @@ export const defaultPolicy: Policy = {
 export function destinationLocation(destination: Destination, dataDir: string): string {
   if (destination.type === "directory") return destination.path ?? `${dataDir}/backups`;
   return `s3://${destination.bucket}/${destination.prefix}`.slice(0, -1);
+}
+
+/** Ignores credentials and other settings. */
+export function isSamePlace(a: Destination, b: Destination): boolean {
+  const placeOf = (each: Destination): string =>
+    `${each.type === "s3" ? each.endpoint : ""} ${destinationLocation(each, "")}`;
+  return placeOf(a) === placeOf(b);
 }
 
 /** Returns the passphrase for volume data, which is always encrypted. Throws RangeError if there is none. */

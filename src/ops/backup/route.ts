@@ -58,7 +58,15 @@ function validateRequest(request: TakeRequest): TakeRequest {
 }
 
 /** Validates only the fields that the node relies on. Invalid bucket settings fail in the backup process. */
-function validatePolicy({ schedule, destination, keep, passphrase, unencrypted, volumes }: Policy): Policy {
+function validatePolicy({
+  schedule,
+  destination,
+  keep,
+  passphrase,
+  unencrypted,
+  volumes,
+  isPaused,
+}: Policy): Policy {
   if (volumes) requirePassphrase({ passphrase });
   parseSchedule(schedule);
   if (destination.type === "directory" && destination.path?.startsWith("/") === false)
@@ -69,5 +77,6 @@ function validatePolicy({ schedule, destination, keep, passphrase, unencrypted, 
     keep: parseRetention(formatRetention(keep)),
     ...(passphrase ? { passphrase } : unencrypted && { unencrypted }),
     ...(volumes !== undefined && { volumes }),
+    ...(isPaused && { isPaused }),
   };
 }

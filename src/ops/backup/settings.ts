@@ -3,7 +3,7 @@ import { isAbsolute, resolve } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import { readInput } from "#kube/config-file/input-file.ts";
 import type { Destination, Policy } from "./policy.ts";
-import { destinationLocation, requirePassphrase } from "./policy.ts";
+import { destinationLocation, isSamePlace, requirePassphrase } from "./policy.ts";
 import { parseRetention, formatRetention } from "./retention.ts";
 import type { BucketSettings } from "./s3/bucket-settings.ts";
 import { resolveBucket } from "./s3/bucket-settings.ts";
@@ -15,6 +15,8 @@ export interface BackupSettings extends BucketSettings {
   keepsDaily?: boolean;
   /** An absolute directory, or s3://BUCKET/PREFIX. */
   to?: string | undefined;
+  /** Ends a pause although the location stays. A configuration file does not, because it is restored too. */
+  resumes?: boolean;
   keep?: string | number | undefined;
   /** A file path, or "off" to disable encryption. */
   passphraseFile?: string | undefined;
@@ -34,19 +36,16 @@ export function resolvePolicy(settings: BackupSettings, current: Policy, environ
   const volumes = settings.volumes ?? current.volumes;
   if (volumes) requirePassphrase({ passphrase });
   const destination = resolveDestination(settings, current.destination, environment);
-  const unencrypted =
-    settings.unencrypted ?? (placeOf(destination) === placeOf(current.destination) && current.unencrypted);
+  const keepsPlace = isSamePlace(destination, current.destination);
+  const unencrypted = settings.unencrypted ?? (keepsPlace && current.unencrypted);
   return {
     schedule,
     keep: settings.keep === undefined ? current.keep : parseRetention(String(settings.keep)),
     destination,
     ...(passphrase === undefined ? unencrypted && { unencrypted } : { passphrase }),
     ...(volumes === undefined ? {} : { volumes }),
+    ...(current.isPaused && keepsPlace && !settings.resumes && { isPaused: true }),
   };
-}
-
-function placeOf(destination: Destination): string {
-  return `${destination.type === "s3" ? destination.endpoint : ""} ${destinationLocation(destination, "")}`;
 }
 
 /** Returns undefined if no file is given. Throws if the file is unreadable or the passphrase is too short. */
@@ -94,6 +93,7 @@ export function policyChanges(before: Policy, after: Policy, dataDir: string): s
   const changes = Object.entries(summarize(after))
     .filter(([field, value]) => value !== old[field])
     .map(([field, value]) => `backup ${field}: ${old[field]} -> ${value}`);
+  if (before.isPaused && !after.isPaused) changes.push("backups: resumed");
   if (before.passphrase !== after.passphrase)
     changes.push(`backup passphrase: ${after.passphrase === undefined ? "removed" : "set"}`);
   const [from, to] = [before.destination, after.destination];

@@ -24,7 +24,7 @@ export interface SharedStateOptions {
 }
 
 const { namespace, name } = stateSecret;
-const policyEntry = "policy";
+export const policyEntry = "policy";
 
 /** An outcome's `error` is stored as `trouble`, because nodes of the previous release share the Secret. */
 const { error: errorSchema, ...outcomeEntries } = outcomeSchema.entries;
@@ -94,12 +94,7 @@ export class SharedState {
   }
 
   #read<T>(schema: Schema<T>, entry: string): { value: T; key: string } | undefined {
-    for (const key of this.#options.trust().sealingKeys) {
-      const json = unseal(key, entry, this.#secret?.data?.[entry] ?? "");
-      const value = json && tryParseJson(schema, json);
-      if (value !== undefined) return { value, key };
-    }
-    return undefined;
+    return unsealEntry(schema, this.#secret, entry, this.#options.trust());
   }
 
   #seal(entry: string, value: unknown): Record<string, string> {
@@ -111,4 +106,19 @@ export class SharedState {
     const data = this.#seal(entry, value);
     this.#informer.apply(await client.patch(secrets, namespace, name, "merge", { data }));
   }
+}
+
+/** Returns the entry's value with the key that sealed it, or undefined if no trusted key did. */
+export function unsealEntry<T>(
+  schema: Schema<T>,
+  secret: Pick<Secret, "data"> | undefined,
+  entry: string,
+  { sealingKeys }: Trust,
+): { value: T; key: string } | undefined {
+  for (const key of sealingKeys) {
+    const json = unseal(key, entry, secret?.data?.[entry] ?? "");
+    const value = json && tryParseJson(schema, json);
+    if (value !== undefined) return { value, key };
+  }
+  return undefined;
 }

@@ -3,10 +3,8 @@ import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import * as v from "valibot";
-import { errorMessage } from "#lib/base/errors.ts";
 import type { OperationContext } from "#lib/async/progress.ts";
 import type { StateQuery } from "#lib/base/state-query.ts";
-import type { KubeObject } from "#kube/kinds/object.ts";
 import type { BackupSecrets, BackupSummary } from "#cluster/recovery/backup.ts";
 import type { NodeIdentity } from "#cluster/state/identity.ts";
 import { clusterSettingsSchema, readIdentity } from "#cluster/state/identity.ts";
@@ -14,7 +12,7 @@ import type { NewNode } from "#cluster/membership/join.ts";
 import type { NodeSettings } from "#cluster/state/node-settings.ts";
 import { updateNodeSettings, readNodeSettings } from "#cluster/state/node-settings.ts";
 import { abortRestore, prepareRestore, commitRestore, restoreKeys } from "#cluster/recovery/restore.ts";
-import { readRestoreMark, writeRestoreMark } from "#cluster/recovery/restore-mark.ts";
+import { writeRestoreMark } from "#cluster/recovery/restore-mark.ts";
 import type { MachineRecords } from "#cluster/recovery/restored-machines.ts";
 import { keysOnDisk, restoreDataKeys } from "#apiserver/encryption/offline.ts";
 import { requireControlPlane } from "#ops/admin-client/node-access.ts";
@@ -32,9 +30,8 @@ import { checkApiServerFiles } from "#ops/setup/groups/api-server.ts";
 import { requireUsableRanges } from "#ops/setup/host-ranges.ts";
 import { checkHost, installHostPackages, requireFreePorts, startAndWait } from "#ops/setup/start.ts";
 import { kubectlUsers } from "#ops/admin-client/user-kubeconfig.ts";
-import { queryLocalState } from "#ops/query/state-query.ts";
 import type { StartOptions } from "#ops/setup/start.ts";
-import { retainedIdsOf } from "#ops/undo/plan/data-graph.ts";
+import { readCurrentPolicies } from "./current-policies.ts";
 
 export interface RestoreOptions extends StartOptions {
   address?: string;
@@ -71,11 +68,10 @@ export async function restoreCluster(
   options: RestoreOptions,
 ): Promise<void> {
   const { node } = plan;
-  const existing = tryReadIdentity(options.dataDir);
   await installHostPackages(context, options.dataDir, await checkRestore(context, plan, options));
   // Unpack first, so that an invalid backup fails before the existing node is touched.
   await unpack(context, plan, options);
-  const retainedIds = await retainedBeforeRestore(context, options.dataDir, existing !== undefined);
+  const currentPolicies = await readCurrentPolicies(context, options.dataDir);
   try {
     if (isStarted(options.dataDir))
       await context.progress.step("stopping the node (containers keep running)", () =>
@@ -87,7 +83,7 @@ export async function restoreCluster(
     abortRestore(options.dataDir);
     throw error;
   }
-  writeRestoreMark(options.dataDir, retainedIds);
+  writeRestoreMark(options.dataDir, currentPolicies);
   const oldDataDir = commitRestore(options.dataDir, Date.now());
   saveFlags(options);
   if (oldDataDir !== undefined) context.progress.line(`  the previous data was moved to ${oldDataDir}`);
@@ -232,35 +228,4 @@ export function restoredNode(existing: NodeIdentity, options: RestoreOptions): N
   const node = { ...existing, dataDir: options.dataDir };
   if (options.address === undefined) return node;
   return { ...node, address: parseNewAddress(options.address, existing), addressGiven: true };
-}
-
-const volumeQuery = {
-  sql: "SELECT object FROM objects WHERE kind = 'PersistentVolume' OR kind LIKE 'Volume%SnapshotContent'",
-  rowsMax: Number.MAX_SAFE_INTEGER,
-};
-
-/**
- * Returns the IDs of the volumes and snapshots that currently have the policy Retain. The node need not be running. A
- * restore must also work with a corrupt datastore, so a failure is only reported.
- */
-async function retainedBeforeRestore(
-  context: OperationContext,
-  dataDir: string,
-  hasNode: boolean,
-): Promise<string[]> {
-  // The node may not have started since an earlier restore.
-  const pending = readRestoreMark(dataDir) ?? [];
-  if (hasNode) {
-    try {
-      context.progress.line("  reading the current reclaim policies");
-      const { rows } = await queryLocalState(context, dataDir, volumeQuery);
-      return [...pending, ...retainedIdsOf(rows.map(([text]) => JSON.parse(String(text)) as KubeObject))];
-    } catch (error) {
-      context.progress.line(`  failed to read the current reclaim policies: ${errorMessage(error)}`);
-    }
-  }
-  context.progress.line(
-    '  volumes get the reclaim policies of the backup: check "kubectl get pv" before you delete a PVC',
-  );
-  return pending;
 }

@@ -7,10 +7,10 @@ import type { Logger } from "#lib/base/ports.ts";
 import { readRestoreMark, removeRestoreMark } from "#cluster/recovery/restore-mark.ts";
 
 export async function finishRestore(dataDir: string, backend: Backend, logger: Logger): Promise<void> {
-  const retainedIds = readRestoreMark(dataDir);
-  if (retainedIds === undefined) return;
+  const currentPolicies = readRestoreMark(dataDir);
+  if (currentPolicies === undefined) return;
   const { retainRestoredData } = await import("./restored-data.ts");
-  for (const object of await retainRestoredData(backend, retainedIds))
+  for (const object of await retainRestoredData(backend, currentPolicies))
     logger.warn("policy set to Retain, so that the restore deletes no data", { object });
   removeRestoreMark(dataDir);
 }

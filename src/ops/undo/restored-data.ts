@@ -16,7 +16,7 @@ const root = "/registry/";
 /** Returns the objects that it set to Retain. It is idempotent, and must finish before the controllers start. */
 export async function retainRestoredData(
   backend: Backend,
-  retainedIds: readonly string[],
+  currentPolicies: readonly string[],
 ): Promise<string[]> {
   const keys = new Map<KubeObject, string>();
   for await (const { key, value } of storedValues(backend)) {
@@ -24,7 +24,7 @@ export async function retainRestoredData(
     const object = parseObject(value);
     if (object !== undefined) keys.set(stripForGraph(object), key);
   }
-  const holders = guardRestore(new DataGraph([...keys.keys()]), new Set(retainedIds)).filter((each) =>
+  const holders = guardRestore(new DataGraph([...keys.keys()]), new Set(currentPolicies)).filter((each) =>
     keys.has(each),
   );
   for (const holder of holders) await retain(backend, keys.get(holder)!);

@@ -33,7 +33,7 @@ import { executePlan } from "#ops/undo/execute.ts";
 import { readJournal } from "#ops/undo/journal/read.ts";
 import { Recorder } from "#ops/undo/journal/recorder.ts";
 import { parseObject } from "#ops/undo/journal/record.ts";
-import { retainedIdsOf } from "#ops/undo/plan/data-graph.ts";
+import { policyKeyOf } from "#ops/undo/plan/data-graph.ts";
 import { isTracked } from "#ops/undo/plan/tracked.ts";
 import { dryRunPlan } from "#ops/undo/dry-run.ts";
 import { retainRestoredData } from "#ops/undo/restored-data.ts";
@@ -173,12 +173,12 @@ export class VolumeCluster {
 
   /** On a new host, the reclaim policies of the replaced cluster are unknown. */
   async restore(backup: readonly KeyValue[], isNewMachine: boolean): Promise<void> {
-    const retainedIds = isNewMachine ? [] : retainedIdsOf(objectsOf(await this.backup()));
+    const currentPolicies = isNewMachine ? [] : objectsOf(await this.backup()).map(policyKeyOf);
     await this.#stop();
     const backend = new MemoryBackend();
     for (const { key, value } of backup)
       await backend.transact({ compare: [], success: [{ type: "put", key, value }], failure: [] });
-    if (this.#unguarded !== "restore") await retainRestoredData(backend, retainedIds);
+    if (this.#unguarded !== "restore") await retainRestoredData(backend, currentPolicies);
     await this.#boot(backend);
     if ((await this.list(nodes))[0]?.metadata.name === this.nodeName) await this.setReady(true);
     else await this.rejoin(this.nodeName);

@@ -170,9 +170,6 @@ export class RandomUser {
     this.trace.push(
       `restore backup ${this.#backups.indexOf(backup)}${isNewMachine ? " on a new machine" : ""}`,
     );
-    // A policy can be carried over only from an object that still exists.
-    const known = new Set(isNewMachine ? [] : (await this.#holders()).map(({ id }) => id));
-    for (const id of this.#retained.difference(known)) this.#retained.delete(id);
     const trashed = new Set(this.#trashedIds()).intersection(this.#deletable);
     this.#deletable.clear();
     this.#revisions = [];

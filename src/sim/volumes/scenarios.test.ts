@@ -106,8 +106,18 @@ test("a restore does not resume a deletion, but later deletions work", async (t)
   await cluster.setReady(false);
   await cluster.client.delete(claims, namespace, "data");
   await deleteAll(snapshots);
-  await cluster.restore(await cluster.backup(), true);
+  await cluster.restore(await cluster.backup(), false);
   await cluster.settle();
+  await deleteAll(claims);
+  assert.deepEqual(await ids(), before);
+});
+
+test("a volume that was retained after the backup stays retained on a new machine", async (t) => {
+  const { cluster, create, patchAll, deleteAll, ids } = await start(t);
+  await create(claims, claim("data"));
+  const [backup, before] = [await cluster.backup(), await ids()];
+  await patchAll(persistentVolumes, retain);
+  await cluster.restore(backup, true);
   await deleteAll(claims);
   assert.deepEqual(await ids(), before);
 });
@@ -128,7 +138,7 @@ test("data that is newer than a restored backup is reported, and can be adopted 
   ]);
   const [volume = "", copy = ""] = await ids();
   await assert.rejects(adoptOrphan(client, volume), /shop\/data already exists/);
-  await deleteAll(claims);
+  for (const resource of [claims, persistentVolumes]) await deleteAll(resource);
   for (const id of [volume, copy]) await adoptOrphan(client, id);
   await cluster.settle();
   assert.deepEqual(await problems(), []);

@@ -116,8 +116,12 @@ export function isRetained(holder: KubeObject): boolean {
   return specOf(holder)[policyFieldOf(holder)] === "Retain";
 }
 
-export function retainedIdsOf(objects: readonly KubeObject[]): string[] {
-  return objects.filter(isDataHolder).filter(isRetained).map(idOf);
+/** Identifies a holder or a StatefulSet together with its policy. The object need not have a kind. */
+export function policyKeyOf(object: KubeObject): string {
+  const { whenDeleted, whenScaled } =
+    specOf<StatefulSetSpec>(object).persistentVolumeClaimRetentionPolicy ?? {};
+  const policies = holders.values().map(({ policy }) => specOf<Record<string, string>>(object)[policy]);
+  return [object.metadata.uid, whenDeleted, whenScaled, ...policies].join();
 }
 
 export function policyFieldOf(holder: KubeObject): string {

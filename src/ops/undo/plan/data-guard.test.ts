@@ -4,9 +4,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { KubeObject, ObjectMeta } from "#kube/kinds/object.ts";
-import { DataGraph, withSpec } from "./data-graph.ts";
+import { DataGraph, policyKeyOf, withSpec } from "./data-graph.ts";
 import { guardRestore, guardStep } from "./data-guard.ts";
-import { idOf } from "./identity.ts";
 import type { Step } from "./step.ts";
 import { Timeline } from "./timeline.ts";
 
@@ -76,12 +75,17 @@ test("a StatefulSet keeps its ordinals and its PVC retention policy", () => {
     assert.equal(guarded({ action: "update", live: withSpec(set, change), object: set }), "leave");
 });
 
-test("a restore retains a volume only if its deletion was in progress or it was retained before", () => {
-  const restored = (objects: KubeObject[], ...ids: string[]) =>
-    guardRestore(new DataGraph(objects), new Set(ids));
+test("a restore retains a volume if its deletion was in progress, or a policy may have changed since", () => {
+  const restored = (objects: KubeObject[], current = objects) =>
+    guardRestore(new DataGraph(objects), new Set(current.map(policyKeyOf)));
   const terminating = object("v1", "Namespace", "shop", {}, { deletionTimestamp: "2026-01-01T00:00:00Z" });
   assert.deepEqual(restored([...all, set]), []);
-  assert.deepEqual(restored(all, idOf(volume)), [volume]);
+  for (const current of [
+    [],
+    [set, withSpec(volume, { persistentVolumeReclaimPolicy: "Retain" })],
+    [volume, withSpec(set, { persistentVolumeClaimRetentionPolicy: { whenScaled: "Retain" } })],
+  ])
+    assert.deepEqual(restored([...all, set], current), [volume]);
   for (const objects of [
     [volume],
     [claim, volume],

@@ -17,13 +17,14 @@ import {
   isRetained,
   ordinalsOf,
   policyFieldOf,
+  policyKeyOf,
   representsData,
   requiredUids,
   specOf,
   statefulSetType,
   withSpec,
 } from "./data-graph.ts";
-import { crdType, idOf, isControlled, ownersOf, titleOf, toId, typeOf } from "./identity.ts";
+import { crdType, isControlled, ownersOf, titleOf, toId, typeOf } from "./identity.ts";
 import type { Step } from "./step.ts";
 import { isUnfinished } from "./step.ts";
 import type { Timeline } from "./timeline.ts";
@@ -63,20 +64,25 @@ export function guardStep(cluster: Cluster, planned: Step): GuardedStep {
 }
 
 /**
- * Returns the holders to set to Retain in a restored datastore. These are the ones whose deletion was in progress in
- * the backup, because it may have been cancelled later, and the ones in `retainedIds`, which were retained before the
- * restore.
+ * Returns the holders to set to Retain in a restored datastore. A deletion that was in progress in the backup may have
+ * been cancelled later, and any policy may have been changed to Retain. A policy therefore stays only if it is in
+ * `currentPolicies`, which has the `policyKeyOf` each object that the replaced cluster has confirmed.
  */
-export function guardRestore(graph: DataGraph, retainedIds: ReadonlySet<string>): KubeObject[] {
+export function guardRestore(graph: DataGraph, currentPolicies: ReadonlySet<string>): KubeObject[] {
   const uids = new Set(graph.objects.map(({ metadata }) => metadata.uid));
+  const isUnconfirmed = (object: KubeObject): boolean =>
+    (isDataHolder(object) || typeOf(object) === statefulSetType) && !currentPolicies.has(policyKeyOf(object));
   const roots = graph.objects.filter(
     (object) =>
       object.metadata.deletionTimestamp !== undefined ||
       requiredUids(object).some((uid) => !uids.has(uid)) ||
       isReleased(object) ||
-      retainedIds.has(idOf(object)),
+      isUnconfirmed(object),
   );
-  return graph.endangeredBy([...roots, ...graph.objects.flatMap((each) => graph.surplusClaims(each))]);
+  const claims = graph.objects.flatMap((each) =>
+    graph.surplusClaims(each, isUnconfirmed(each) ? 0 : undefined),
+  );
+  return graph.endangeredBy([...roots, ...claims]);
 }
 
 /** Reports whether the object is of a kind that undo never deletes. */
