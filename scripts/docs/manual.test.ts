@@ -8,6 +8,7 @@ import { program, stalePages } from "./generated-pages.ts";
 import { brokenTargets, manualReferences, pagesMissingFromIndex } from "./links.ts";
 import { parsePage } from "./page.ts";
 import { exists, findFiles, isTestFile, readText } from "./repository.ts";
+import { needlessWarnings } from "./warnings.ts";
 
 const pages = findFiles("**/*.md", ".github/**/*.md").map((path) => parsePage(path, readText(path)));
 const sources = findFiles(
@@ -48,6 +49,12 @@ test("the index lists every page", () => {
 
 test("pages use only commands and flags that exist", () => {
   assertNoProblems(pages, ({ snippets }) => snippets.flatMap((snippet) => commandErrors(program, snippet)));
+});
+
+test("a warning box is only for a command that exists to destroy something", () => {
+  const box = "> [!WARNING]\n> This loses data.\n\n";
+  assert.deepEqual(needlessWarnings(`${box}\`\`\`sh\ntrivet up\n\`\`\`\n`), ["This loses data."]);
+  assertNoProblems(pages, ({ path }) => needlessWarnings(readText(path)));
 });
 
 test("only the upgrade notes name earlier releases", () => {
