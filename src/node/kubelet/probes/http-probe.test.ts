@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import type { RequestListener } from "node:http";
+import { Socket } from "node:net";
 import { test } from "node:test";
 import type { HTTPGetAction } from "#kube/kinds/types/core-v1.d.ts";
 import { kubernetesMinorVersion } from "#lib/base/version.ts";
@@ -97,4 +98,20 @@ test("header values are sent in UTF-8", async () => {
 test("the largest timeoutSeconds does not expire at once", async () => {
   const handler: RequestListener = (_, response) => void setTimeout(() => response.end(), 10);
   assert.deepEqual(await probe(handler, {}, 2 ** 31 - 1), { outcome: "succeeded", message: "" });
+});
+
+test("a probe that the node cannot send has not failed", async (t) => {
+  const error = Object.assign(new Error("connect EMFILE"), { code: "EMFILE" });
+  t.mock.method(Socket.prototype, "connect", function (this: Socket) {
+    process.nextTick(() => this.destroy(error));
+    return Object.assign(this, { connecting: true });
+  });
+  const target = { container: { name: "main" }, containerId: "", podIp: "127.0.0.1" };
+  const runtime = { execSync: () => assert.fail("not an exec probe") };
+  for (const kind of ["httpGet", "tcpSocket", "grpc"])
+    assert.equal(
+      (await runProbe({ ...target, runtime, probe: { [kind]: { port: 1 } } })).outcome,
+      "errored",
+      kind,
+    );
 });
