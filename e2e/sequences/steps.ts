@@ -182,6 +182,11 @@ async function restore(world: World, was: Machine, mode: string): Promise<void> 
   world.served = new Map([[host, writes]]);
   if (passphraseFile !== undefined) world.passphraseFile = passphraseFile;
   delete world.status;
+  const paused = /backups to (\S+) are paused/.exec(report)?.[1];
+  if (paused !== undefined) {
+    const passphrase = report.includes("are on hold") ? ["--passphrase-file", newPassphrase(world)] : [];
+    await administer(world, host, "backups", "schedule", "--to", paused, ...passphrase);
+  }
 
   const others = model.machines.filter((each) => each.host !== host && /member|stranded/.test(each.standing));
   world.notes.clear();
