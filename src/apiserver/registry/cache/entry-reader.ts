@@ -49,6 +49,8 @@ export class EntryReader {
     entries: readonly ListedEntry[],
     revision: number,
   ): Promise<readonly Entry[]> {
+    const residents = entries.map(({ resident }) => resident);
+    if (residents.every((each) => each !== undefined)) return residents;
     const read = async (listed: ListedEntry): Promise<Entry> => {
       if (listed instanceof Entry) return listed;
       if (listed.resident !== undefined) return listed.resident;
