@@ -60,7 +60,13 @@ const descriptors: Shortage = {
     });
   },
   async check({ client, load }) {
-    await waitForRefusal("to read a log", () => client.getPath("/api/v1/namespaces/default/pods/tenant/log"));
+    // With exactly one free descriptor, the kubelet drops the API server's connection, which looks like any reset.
+    await waitFor("a clear refusal to read a log", () =>
+      client.getPath("/api/v1/namespaces/default/pods/tenant/log").then(
+        () => false,
+        (error: unknown) => clearError.test(errorMessage(error)),
+      ),
+    );
     // This takes new log segments, a new value file and a checkpoint.
     for (let count = 0; count < 24; count++) await load.write("large", 750_000);
     const { status } = await client.get(pods, "default", "tenant");

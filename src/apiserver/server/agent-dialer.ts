@@ -2,7 +2,7 @@
 import { connect } from "node:tls";
 import type { TLSSocket } from "node:tls";
 import type { AgentDialer } from "./options.ts";
-import { errorMessage, StatusError } from "#lib/base/errors.ts";
+import { describeExhaustion, errorMessage, StatusError } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 import { closeUntrusted } from "#lib/tls/credentials.ts";
 import type { TlsCredentials } from "#lib/tls/credentials.ts";
@@ -38,7 +38,7 @@ export function tlsAgentDialer(
           reject(new StatusError("InternalError", message, { cause }));
         };
         const timer = setTimeout(() => fail("i/o timeout"), connectTimeoutMs);
-        socket.once("error", (cause) => fail(errorMessage(cause), cause));
+        socket.once("error", (cause) => fail(describeExhaustion(cause) ?? errorMessage(cause), cause));
         socket.once("secureConnect", () => {
           clearTimeout(timer);
           if (tls().ca !== credentials.ca) closeUntrusted([socket], tls().ca);

@@ -1,5 +1,5 @@
 /** Formats network errors with the wording of Go's net package, which Kubernetes clients and users recognize. */
-import { firstAttemptOf } from "#lib/base/errors.ts";
+import { describeExhaustion, firstAttemptOf, isExhaustion } from "#lib/base/errors.ts";
 import { joinHostPort } from "#lib/base/host-port.ts";
 
 type DialError = Error & { code?: string; address?: string; port?: number; hostname?: string };
@@ -12,6 +12,7 @@ export function goNetworkError(cause: unknown): string {
   if (isDeadlineExceeded(error)) return deadlineExceededMessage;
   const { code, address, port, hostname, message }: DialError = error;
   const dialPrefix = `dial tcp ${joinHostPort(address ?? "", port ?? "")}`;
+  if (isExhaustion(error)) return `${dialPrefix}: ${describeExhaustion(error)}`;
   switch (code) {
     case "ECONNREFUSED":
       return `${dialPrefix}: connect: connection refused`;

@@ -162,14 +162,15 @@ const exhaustedResources: Readonly<Record<string, string>> = {
 };
 
 /** Names the resource that has run out, if that caused the error. Such an error says nothing about its subject. */
-export function exhaustedResource(error: unknown): string | undefined {
+export function describeExhaustion(error: unknown): string | undefined {
   const first = firstAttemptOf(error);
   if (!(first instanceof Error)) return undefined;
-  return exhaustedResources[errorCode(first) ?? ""] ?? exhaustedResource(first.cause);
+  const resource = exhaustedResources[errorCode(first) ?? ""];
+  return resource === undefined ? describeExhaustion(first.cause) : `the node has run out of ${resource}`;
 }
 
 export function isExhaustion(error: unknown): boolean {
-  return exhaustedResource(error) !== undefined;
+  return describeExhaustion(error) !== undefined;
 }
 
 /** Reports that another host is using this node's identity. */

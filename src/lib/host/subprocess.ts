@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { basename } from "node:path";
 import type { Readable, Writable } from "node:stream";
 import { finished, pipeline } from "node:stream/promises";
-import { exhaustedResource, hasCode, toError } from "#lib/base/errors.ts";
+import { describeExhaustion, hasCode, toError } from "#lib/base/errors.ts";
 import { systemClock } from "#lib/async/system-clock.ts";
 import { withPipes } from "./pipes.ts";
 import type { Streams } from "./pipes.ts";
@@ -269,10 +269,8 @@ async function whenSpawned(program: URL | string, start: () => ChildProcess): Pr
 
 /** Replaces a message such as "spawn nft EAGAIN". */
 function withResource(cause: Error, prefix = ""): Error {
-  const resource = exhaustedResource(cause);
-  return resource === undefined
-    ? cause
-    : new Error(`${prefix}the node has run out of ${resource}`, { cause });
+  const reason = describeExhaustion(cause);
+  return reason === undefined ? cause : new Error(prefix + reason, { cause });
 }
 
 /** Describes how a process ended. An exit code is worded as in Go, "exit status 32", which Kubernetes events quote. */
