@@ -7,6 +7,7 @@ import { CurrentPki } from "#cluster/pki/current-pki.ts";
 import type { NodePki } from "#cluster/pki/pki.ts";
 import { settledState, trustOf } from "#cluster/pki/trust.ts";
 import { silentLogger } from "#lib/testing/silent-logger.test-support.ts";
+import { temporaryDirectory } from "#lib/testing/temporary-directory.test-support.ts";
 import { defaultPolicy } from "./policy.ts";
 import { createClient } from "#kube/client/client.ts";
 import type { ReplicaStatus } from "#datastore/replica/types.ts";
@@ -72,7 +73,7 @@ async function startNode(t: TestContext, reachReplica = () => Promise.resolve())
   const status: Partial<ReplicaStatus> = { clusterId: "1111111111111111", memberId: "1", members: [] };
   const backups = startBackups(api, {
     node: "n1",
-    dataDir: "/nowhere",
+    dataDir: temporaryDirectory(t),
     volumeProcess,
     currentPki: new CurrentPki({ trust } as NodePki),
     hasExternalKey: false,
