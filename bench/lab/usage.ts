@@ -16,7 +16,7 @@ export interface Usage {
 }
 
 const sampleMs = 100;
-/** The work has ended when the processes have used no more than `idleCpuMs` in this time. */
+/** The work has ended when the processes have used no more than `idleCpuMs` for each host in this time. */
 const settleMs = 1500;
 const idleCpuMs = 100;
 
@@ -45,7 +45,7 @@ export async function measureUsage(lab: Lab, work: () => Promise<unknown>): Prom
     do {
       cpuMs = usedMs();
       await delay(settleMs);
-    } while (usedMs() - cpuMs > idleCpuMs);
+    } while (usedMs() - cpuMs > idleCpuMs * lab.hosts.length);
     return { wallMs, cpuMs: usedMs(), peakMb };
   } finally {
     clearInterval(sampler);
