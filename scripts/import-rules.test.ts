@@ -85,7 +85,7 @@ test("pure code has no promises, clocks or randomness", () => {
     assert.notEqual(files.length, 0, folder);
     for (const file of files) {
       // These interfaces and the memory backend return promises because their callers wait; they do no I/O.
-      const isPort = /^lib\/(base\/http|backend\/(backend|leases|memory-backend))/.test(file);
+      const isPort = /^lib\/(base\/http|backend\/(backend|leases|pages|memory-backend))/.test(file);
       const text = readFileSync(join(root, "src", file), "utf8").replace(/\/\*[^]*?\*\/|\/\/.*/g, "");
       assert.ok(
         !/\bDate\.now\(|\bnew Date\(\)|\bMath\.random\(/.test(text),
