@@ -46,6 +46,8 @@ export class Client {
   readonly connection: Http2Connection;
   readonly #reader = new FrameReader();
   readonly #pendingFlushes: (() => void)[] = [];
+  /** If false, the output that may wait for a batch is never flushed on its own. */
+  flushesBatches = true;
 
   constructor(limits: Partial<ConnectionLimits> = {}) {
     this.connection = new Http2Connection(
@@ -58,7 +60,7 @@ export class Client {
         },
         unsentBytes: () => this.unsentBytes,
         flushSoon: (flush) => this.#pendingFlushes.push(flush),
-        flushLater: (flush) => this.#pendingFlushes.push(flush),
+        flushLater: (flush) => void (this.flushesBatches && this.#pendingFlushes.push(flush)),
         close: () => (this.isClosed = true),
         nowMs: () => this.nowMs,
       },

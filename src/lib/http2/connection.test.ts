@@ -33,6 +33,18 @@ test("response data waits for the client's windows, and trailers wait for the da
   );
 });
 
+test("a large response does not wait for a batch, unlike an event", () => {
+  const client = connectedClient();
+  client.flushesBatches = false;
+  const stream = client.open(1);
+  stream.send(Buffer.alloc(10));
+  assert.deepEqual(client.flush(), []);
+  stream.send(Buffer.alloc(200_000));
+  assert.equal(sum(dataOf(client.flush(), 1)), 65_535);
+  const updates = [0, 1].map((id) => numbersFrame(frameTypes.windowUpdate, id, 32_768));
+  assert.equal(sum(dataOf(client.send(...updates), 1)), 32_768);
+});
+
 test("streams share the connection's window, frame by frame", () => {
   const client = connectedClient();
   client.send(settingsFrame([[4, 1 << 20]]));

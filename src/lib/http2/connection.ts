@@ -473,8 +473,10 @@ export class Http2Connection implements StreamOwner {
     const isLast = stream.isFinished && stream.trailers === undefined && stream.queuedBytes === 0;
     const head = Buffer.allocUnsafe(frames.frameHeaderBytes);
     frames.writeFrameHeader(head, 0, data.length, frameTypes.data, isLast ? flags.endStream : 0, stream.id);
-    this.#push(head, stream.isFinished);
-    this.#push(data, stream.isFinished);
+    // A full frame is no event. Delaying it would limit a client with the default window to 64 KiB for each batch.
+    const isUrgent = stream.isFinished || data.length === availableBytes;
+    this.#push(head, isUrgent);
+    this.#push(data, isUrgent);
     this.#sentFrames++;
     this.#guard.onDataSent(data.length, availableBytes);
     stream.sendWindowBytes -= data.length;
