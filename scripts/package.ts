@@ -1,5 +1,5 @@
 /** `npm run package` builds Trivet's packages reproducibly. See docs/internals/packaging.md. */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, statSync } from "node:fs";
 import { constants } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { Command, InvalidArgumentError } from "commander";
@@ -109,7 +109,8 @@ function epochSeconds(): number {
 
 function beginBuild(flags: Flags): Build {
   mkdirSync(flags.cache, { recursive: true });
-  const workDir = mkdtempSync(join(flags.cache, "work-"));
+  // The bundler recognizes the modules of a tree by their real paths.
+  const workDir = mkdtempSync(join(realpathSync(flags.cache), "work-"));
   process.once("exit", () => rmSync(workDir, { recursive: true, force: true, maxRetries: 3 }));
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     process.on(signal, () => process.exit(128 + constants.signals[signal]));
