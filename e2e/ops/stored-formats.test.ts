@@ -76,7 +76,13 @@ for (const version of data.recordedReleases())
         // The migrations finish when no Node of the earlier release is left.
         for (const { metadata } of await api.list(nodes)) await api.delete(nodes, metadata.name!);
         await waitFor("the cluster's migrations", () => node.log().includes(lastClusterMigration));
-        await checkObjects(api, objects, hasNewKeys ? withoutSecretVersion : (each) => each);
+        // A restore retains every volume, and new keys encrypt each Secret again.
+        for (const { kind, spec } of Object.values(objects))
+          if (kind === "PersistentVolume") Object.assign(spec!, { persistentVolumeReclaimPolicy: "Retain" });
+        const rewritten = ["PersistentVolume", ...(hasNewKeys ? ["Secret"] : [])];
+        await checkObjects(api, objects, (each) =>
+          rewritten.includes(each.kind!) ? withoutVersion(each) : each,
+        );
       });
   });
 
@@ -142,9 +148,6 @@ function withoutStatus({ metadata, ...object }: KubeObject): unknown {
   return JSON.parse(JSON.stringify(kept, (_, value: unknown) => value ?? undefined));
 }
 
-/** New keys encrypt a Secret again, which gives it a new resource version. */
-function withoutSecretVersion(object: KubeObject): KubeObject {
-  return object.kind === "Secret"
-    ? { ...object, metadata: { ...object.metadata, resourceVersion: "" } }
-    : object;
+function withoutVersion(object: KubeObject): KubeObject {
+  return { ...object, metadata: { ...object.metadata, resourceVersion: "" } };
 }
