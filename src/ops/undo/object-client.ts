@@ -3,13 +3,12 @@
  * from the object's type, version and name.
  */
 import { ignoreReasons } from "#lib/base/errors.ts";
+import { listPages } from "#kube/client/list-pages.ts";
 import type { Client, DeleteOptions, PatchType, ResourceName, WriteOptions } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import type { Catalog } from "./plan/catalog.ts";
 import { isTracked } from "./plan/tracked.ts";
 import { undoManager } from "./plan/step.ts";
-
-const pageSize = 500;
 
 export class ObjectClient {
   readonly #client: Client;
@@ -73,16 +72,8 @@ export async function listTrackedObjects(
   filter = isTracked,
 ): Promise<KubeObject[]> {
   const objects: KubeObject[] = [];
-  let next: string | undefined;
-  do {
-    const page = await client.list(resource, {
-      limit: pageSize,
-      ...(namespace === undefined ? {} : { namespace }),
-      ...(next === undefined ? {} : { continue: next }),
-    });
-    objects.push(...page.items.filter(filter));
-    next = page.continue;
-  } while (next !== undefined);
+  for await (const { items } of listPages(client, resource, namespace === undefined ? {} : { namespace }))
+    objects.push(...items.filter(filter));
   return objects;
 }
 

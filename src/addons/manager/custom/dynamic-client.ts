@@ -4,6 +4,7 @@
  * ended.
  */
 import { ignoreStatusCodes } from "#lib/base/errors.ts";
+import { listPages } from "#kube/client/list-pages.ts";
 import type { ApiClient, Client, ResourceName, TypedResource } from "#kube/client/types.ts";
 import type { KubeObject } from "#kube/kinds/object.ts";
 import { groupVersionOf } from "./manifest.ts";
@@ -120,16 +121,7 @@ export async function* listAllPages<T extends KubeObject>(
   resource: TypedResource<T>,
   namespace?: string,
 ): AsyncGenerator<T> {
-  let next: string | undefined;
-  do {
-    const page = await client.list(resource, {
-      limit: 100,
-      ...(namespace && { namespace }),
-      ...(next && { continue: next }),
-    });
-    yield* page.items;
-    next = page.continue;
-  } while (next);
+  for await (const { items } of listPages(client, resource, namespace ? { namespace } : {})) yield* items;
 }
 
 export async function unlessMissing<T>(call: Promise<T>): Promise<T | undefined> {

@@ -14,6 +14,7 @@ import {
   cataloguePath,
 } from "#kube/contracts/shared-images.ts";
 import type { Catalogue } from "#kube/contracts/shared-images.ts";
+import { listPages } from "#kube/client/list-pages.ts";
 import type { Client } from "#kube/client/types.ts";
 import { fullImageName } from "../plan/image-policy.ts";
 import { Semaphore } from "#lib/async/semaphore.ts";
@@ -72,12 +73,8 @@ async function isUsedElsewhere(client: Client, name: string, worker: string): Pr
   if (others.length === items.length)
     throw new StatusError("Forbidden", `node "${worker}" is not in this cluster`);
   if (others.some(({ status }) => status?.images?.some(({ names }) => names?.includes(name)))) return true;
-  let next = "";
-  do {
-    const page = await client.list(pods, { limit: 500, ...(next === "" ? {} : { continue: next }) });
+  for await (const page of listPages(client, pods))
     if (page.items.some((pod) => pod.spec.nodeName !== worker && hasRun(pod, name))) return true;
-    next = page.continue ?? "";
-  } while (next !== "");
   return false;
 }
 
