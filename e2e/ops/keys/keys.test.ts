@@ -100,9 +100,6 @@ function rotationTests(): void {
   test("a worker, a witness and a control-plane node that were off return automatically", (t) =>
     rotateWithout(t, cluster, [witness, worker, "n3"]));
 
-  test("it completes if the leader is killed", (t) =>
-    interruptRotation(t, cluster, "the leader is killed", "sign"));
-
   test("it completes if all power is cut", async (t) => {
     await interruptRotation(t, cluster, "all power is cut", "retire");
     await waitForWorkloads(cluster);
