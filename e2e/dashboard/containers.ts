@@ -65,8 +65,7 @@ export function containerCases(fixture: DashboardFixture): void {
 
   test("a shell opens and receives each key once when responses are lost", async () => {
     const { alice } = fixture;
-    // The browser drops connections when its host's addresses change, which here happens whenever a pod starts or
-    // stops.
+    // A browser on a node drops its connections whenever a pod starts or stops.
     const lost = new Set<string>();
     await alice.page.route(/\/shells\/|later\.js|terminal\.js/, async (route) => {
       const kind = `${route.request().method()} ${route

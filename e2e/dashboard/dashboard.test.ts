@@ -3,7 +3,7 @@
  * screenshot of each page. `pictures.ts` stores and compares the screenshots.
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { launchBrowser, skipUnlessBrowser, Visitor } from "./browser.ts";
@@ -48,6 +48,11 @@ describe("the dashboard", { skip: skipUnlessRoot || skipUnlessBrowser }, () => {
       config,
       JSON.stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "AuthenticationConfiguration", jwt }),
     );
+    // Chromium aborts page loads when its host's addresses change, so pods' interfaces get no link-local address.
+    const addressMode = "/proc/sys/net/ipv6/conf/default/addr_gen_mode";
+    const formerMode = readFileSync(addressMode);
+    cleanups.push(() => writeFileSync(addressMode, formerMode));
+    writeFileSync(addressMode, "1");
     cleanups.push(() => trivet("reset", "--yes"));
     await trivet("up", "--authentication-config", config);
     await deployShop(kubectl, 2);
