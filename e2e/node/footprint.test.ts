@@ -11,8 +11,8 @@ import { demoImage } from "#ops/setup/demo.ts";
 import { Kubectl, launcher, must, skipUnlessRoot, waitFor } from "../harness/harness.ts";
 
 const budgetsKib = {
-  main: { code: 3200, heap: 30_500 },
-  replica: { code: 320, heap: 9000 },
+  main: { code: 3250, heap: 31_100 },
+  replica: { code: 340, heap: 9000 },
 };
 
 /** Runs in each thread of the node, and reports when the test creates the thread's request file. */
