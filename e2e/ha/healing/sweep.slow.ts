@@ -52,6 +52,9 @@ describe("damage to one node of three", { skip: skipUnlessRoot }, () => {
 
   test("another member's replica.json", () => damageAndHeal(() => copyFromOther("replica/replica.json")));
 
+  // Together with that member's certificate, this could not be told from a wrong node.json.
+  test("another member's members.json", () => damageAndHeal(() => copyFromOther("members.json")));
+
   test("files outside replica/ are corrupt, or another member's", () =>
     damageAndHeal(async () => {
       // Only an administrator can restore these, so the node must name them.
@@ -69,7 +72,7 @@ describe("damage to one node of three", { skip: skipUnlessRoot }, () => {
         await requireRefusal(message);
         writeFileSync(own(file), intact);
       }
-      copyFromOther("members.json", "kubeconfig", "pki/peer.crt", "pki/agent.crt", "pki/agent.key");
+      copyFromOther("kubeconfig", "pki/peer.crt", "pki/agent.crt", "pki/agent.key");
       for (const file of ["api-servers.json", "pki/api-server.key", "pki/admin.crt"])
         truncateSync(own(file), 40);
     }));
