@@ -259,7 +259,7 @@ const cases: [string, (client: TestClient) => Promise<void>][] = [
   [
     "a range is read in pages that are bounded in bytes",
     async (client) => {
-      const names = [..."abcdefghijkl"];
+      const names = "abcdefghijkl".split("");
       let revision = 0;
       for (const name of names) revision = await client.put(name, name.repeat(name < "c" ? 1 : 900_000));
       await client.remove("d");

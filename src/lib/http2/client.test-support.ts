@@ -60,7 +60,7 @@ export class Client {
         },
         unsentBytes: () => this.unsentBytes,
         flushSoon: (flush) => this.#pendingFlushes.push(flush),
-        flushLater: (flush) => void (this.flushesBatches && this.#pendingFlushes.push(flush)),
+        flushLater: (flush) => this.flushesBatches && this.#pendingFlushes.push(flush),
         close: () => (this.isClosed = true),
         nowMs: () => this.nowMs,
       },
